@@ -358,7 +358,7 @@ def _untried_caveats(risks: ClusterRisks, explained: Set[WorkloadKey]) -> Iterat
     without_pods = (key for key, pods in risks.pods.items() if not pods and risks.desired(key) and key not in reported)
     # The checks of the input cover the workloads that have no owner.
     if keys := [key for key in without_pods if any(obj.metadata.controller for obj in risks.objects_of(key))]:
-        message = f"the cluster input has no pods of {format_names([key.in_words for key in keys])} to try"
+        message = f"the cluster input has no pods of {format_names([key.in_words for key in keys])}"
         yield caveat_of(WORKLOAD_PODS_MISSING.finding(message, keys), risks.cluster.allowed_caveats)
 
 

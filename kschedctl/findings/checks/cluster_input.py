@@ -90,7 +90,7 @@ OPTION_WITHOUT_EFFECT = register(
     "option-without-effect",
     Stage.APPLY,
     Weight.NOTE,
-    "An option says how something happens, but that does not happen in this question.",
+    "An option controls something that does not happen in this simulation.",
 )
 NO_PODS = register(
     "no-pods",

@@ -136,7 +136,7 @@ def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
     if sorted_keys := sorted(keys, key=str):
         parts = f"{release.tool.name} hooks{' and sync waves' if release.tool.has_waves else ''}"
         yield HOOKS_NOT_PHASED.finding(
-            f"a queue replay starts {'Flux dependents' if release.steps[-1].tool is FLUX else parts} "
+            f"--queue replay starts {'Flux dependents' if release.steps[-1].tool is FLUX else parts} "
             "together with the release, not before or after it",
             sorted_keys,
             evidence=[f"That affects {titles_of(sorted_keys)}."],

@@ -65,7 +65,7 @@ REPLICA_WAITS_FOR_NODE = register(
     "replica-waits-for-node",
     Stage.SCHEDULE,
     Weight.NOTE,
-    "By design, a replica stays pending until its drained node is back. Its other replicas run.",
+    "A replica has no other node, and stays pending until its drained node is back. The other replicas run.",
     "a replica of {} waits for its node",
 )
 HOST_PATH_DATA = register(

@@ -248,7 +248,7 @@ def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
         yield OPERATOR_OWNED.finding(
             f"the operator of {title_of(owner)} decides which pods and PVCs it recreates",
             [owner],
-            evidence=["Only copies of the old pods were tried."],
+            evidence=["The simulation recreates the old pods unchanged."],
         )
     applied = {*map(user_facing_key, settled.result.spec.manifests), *guessed}
     tasks = (task for task in settled.result.unscheduled if not task.was_pending and task.workload not in applied)

@@ -64,8 +64,9 @@ def supplied_fields(cluster: ClusterInput) -> Iterator[Finding]:
 def supplied_pods(cluster: ClusterInput) -> Iterator[Finding]:
     """Report the pods that were created for handwritten workloads."""
     if counts := cluster.omissions.supplied_pods:
-        pods_text = plural(sum(counts.values()), "unlisted pod")
-        yield PODS_ASSUMED.finding(f"assuming {pods_text} of {titles_of(counts)}, placed by the scheduler", counts)
+        pods_text = plural(sum(counts.values()), "pod")
+        message = f"the input lacks {pods_text} of {titles_of(counts)}, which the simulation has added"
+        yield PODS_ASSUMED.finding(message, counts)
 
 
 def workloads_without_pods(cluster: ClusterInput, namespace: str | None = None) -> Iterator[Finding]:

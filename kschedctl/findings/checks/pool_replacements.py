@@ -142,7 +142,7 @@ def _blocked_evictions(move: PoolMove, check: ReplacementCheck, *, is_plan: bool
         status = refusals[0].status
         if status or not (is_explained or check.fits_only_if_larger):
             yield DRAIN_BLOCKED_BY_PDB.finding(
-                f"{titles_of(keys)} stops the move of pool {move.pool}",
+                f"{titles_of(keys)} blocks the replacement of pool {move.pool}",
                 keys,
                 evidence=[as_sentence(status or "It waits for a pending pod")],
                 settings=[Setting(object=named(pdb), path="/spec") for pdb in refusals[0].pdbs if status],
@@ -155,7 +155,7 @@ def _blocked_evictions(move: PoolMove, check: ReplacementCheck, *, is_plan: bool
             f"no controller would recreate {titles_of(pods)}, so kubectl drain needs --force",
             pods,
             blocks=pods,
-            next_step="Let these pods finish, or give them a controller, before the move",
+            next_step="Let these pods finish, or give them a controller, before you replace the pool",
         )
 
 
@@ -311,7 +311,7 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
         may_grow = any(move.changes_type and _is_autoscaled(move, check.before.api_state) for move in moves)
         is_proven = not may_grow and check.at("high").fails_in_every_order
         yield POOL_BREAKS_RESTART.finding(
-            f"after the move, {problem.text}",
+            f"after the pool is replaced, {problem.text}",
             [problem.restart.workload],
             evidence=[
                 *quotation("kube-scheduler would report", problem.restart.message),
@@ -328,7 +328,9 @@ def _later_failures(check: ReplacementCheck) -> Iterator[Finding]:
             command=command,
         )
     elif workloads := check.stranded_at_zero:
-        message = f"after the move, a replica of {titles_of(workloads)}, now scaled to zero, would have no node"
+        message = (
+            f"after the pool is replaced, a replica of {titles_of(workloads)}, now scaled to zero, would have no node"
+        )
         yield POOL_BREAKS_RESTART.finding(message, workloads, weight=Weight.UNKNOWN, command=command)
     if workloads := check.short_at_maximum:
         message = f"with all HPAs at their maximum, {titles_of(workloads)} would now lack pods"

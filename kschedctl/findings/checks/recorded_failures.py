@@ -94,7 +94,7 @@ RECORDED_START_FAILURE = register(
     Stage.START,
     Weight.UNKNOWN,
     "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready. "
-    "The answer is no if the question is about the workload of a failing pod, and that pod stays.",
+    "The answer is no if the command is about the workload of a failing pod, and that pod stays.",
     "such pods do not start now",
     "Read the Events of that object, and correct what they name",
 )

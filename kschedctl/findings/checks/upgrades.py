@@ -42,7 +42,7 @@ UPGRADE_ASSUMED = register(
     "upgrade-assumed",
     Stage.EVICT,
     Weight.UNKNOWN,
-    "A node pool upgrade assumes that new nodes start. A note, unless only one node order was tried.",
+    "A node pool upgrade assumes that new nodes start. A note, unless only one node order was simulated.",
     "only one node order was simulated",
     "Run this again with --orders 8, which tries other orders of the nodes",
 )

@@ -87,7 +87,7 @@ def _restart_rows(risks: Sequence[WorkloadRisk]) -> Iterator[tuple[str, str]]:
         workloads = list(dict.fromkeys(short_name(risk.workload) for risk in same))
         subject = f"each of {', '.join(workloads)}" if workloads[1:] else workloads[0]
         reason = same[0].cause.reason or same[0].cause.text
-        yield "interrupted", f"by design, {subject} is down until rescheduled after a node or zone loss: {reason}"
+        yield "interrupted", f"as expected, {subject} is down until rescheduled after a node or zone loss: {reason}"
 
 
 def _is_plain_restart(risk: WorkloadRisk) -> bool:
@@ -103,7 +103,7 @@ def _uncounted_blocks(report: Check, *, with_expected: bool = True) -> Iterator[
     if event_labels := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
         yield FactList.from_pairs(
-            [("not tried", f"{format_names(event_labels)}, as the cluster has no second {unit}")]
+            [("not checked", f"{format_names(event_labels)}, as the cluster has no second {unit}")]
         )
 
 
@@ -114,7 +114,7 @@ def _matrix_blocks(report: Check) -> Iterator[Block]:
     if at_risk:
         yield MediaSpecificBlock(_HTML, lambda: _matrix(report, list(at_risk)))
     if not_at_risk := [entry.workload for entry in report.workloads if entry.tried and entry.workload not in at_risk]:
-        title = f"{plural(len(not_at_risk), 'workload')} without an open risk"
+        title = f"{plural(len(not_at_risk), 'workload')} without a new or unexpected risk"
         yield MediaSpecificBlock(_HTML, lambda: Section(title, [_matrix(report, not_at_risk)], is_folded=True))
 
 
@@ -174,7 +174,7 @@ def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:
     worst = risks[0]
     details = [f"{sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
     if worst.expected and worst.effect is RiskEffect.DOWN:
-        return HeatCell(_HEAT[RiskEffect.DEGRADED], "down, by design", Tone.MIXED, details)
+        return HeatCell(_HEAT[RiskEffect.DEGRADED], "down, as expected", Tone.MIXED, details)
     if not worst.is_open:
         return HeatCell(0, sentences.status(worst), Tone.PLAIN, details)
     tone = Tone.NO if worst.effect.rank <= RiskEffect.DOWN.rank else Tone.MIXED
@@ -228,5 +228,5 @@ def _key_figures(report: Check) -> list[KeyFigure]:
         tone = Tone.NO if same[0].effect.rank <= report.fail_on.rank else Tone.MIXED
         figures.append(KeyFigure(sentences.EFFECT_LABELS[same[0].effect].capitalize(), str(len(same)), tone))
     if down := sentences.worst_by_workload(report.down_by_design):
-        figures.append(KeyFigure("Down by design", str(len(down)), Tone.MIXED))
+        figures.append(KeyFigure("Expected outages", str(len(down)), Tone.MIXED))
     return figures

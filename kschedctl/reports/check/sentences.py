@@ -58,7 +58,7 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
     _CONTROL_PLANE: "control plane stops",
 }
 _SHORT_CAUSE_WIDTH: Final = 44
-_ORDERS: Final = {"certain": "", "likely": ", in most trials", "possible": ", in a few trials"}
+_ORDERS: Final = {"certain": "", "likely": ", in most simulated runs", "possible": ", in a few simulated runs"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
     RiskEffect.INTERRUPTED: "would be down until rescheduled",
@@ -80,11 +80,11 @@ def verdict(report: Check) -> str:
     clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
     untried = report.untried
     if untried and len(untried) == len(report.workloads):
-        return f"No result: {total} could not be tried"
+        return f"No result: {total} could not be checked"
     if untried:
         predicate = "show no new risk" if _has_old_risks(report) else "would come back"
         rest = [] if clauses else [f"{len(report.workloads) - len(untried)} {predicate}"]
-        clauses += [*rest, f"{len(untried)} could not be tried"]
+        clauses += [*rest, f"{len(untried)} could not be checked"]
     if report.failing:
         worst = by_effect[0]
         return ", ".join([f"{len(worst)} of {total} {_predicate(worst[0], len(worst))}", *clauses[1:]])
@@ -97,7 +97,7 @@ def verdict(report: Check) -> str:
         events = " or ".join(dict.fromkeys(EVENT_LABELS[risk.event] for risk in down))
         others = len(report.workloads) - len(down)
         return (
-            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {events}, by design"
+            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {events}, as expected"
         )
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
 
@@ -118,7 +118,7 @@ def scale_up_sentence(report: Check) -> str:
     events = join_with_or([EVENT_LABELS[scale_up.event] for scale_up in scale_ups])
     count = max(scale_up.nodes for scale_up in scale_ups)
     nodes = f"up to {count} nodes" if count > 1 else "1 node"
-    return f"This counts on {scale_ups[0].autoscaler} to add {nodes} in a {events}."
+    return f"This assumes that {scale_ups[0].autoscaler} adds {nodes} in a {events}."
 
 
 def _has_old_risks(report: Check) -> bool:
@@ -214,7 +214,7 @@ def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
 
 def status(risk: WorkloadRisk) -> str:
     """Say why a risk does not count. Empty if it does."""
-    return "by design" if risk.expected else "accepted" if risk.accepted else "known" if risk.known else ""
+    return "expected" if risk.expected else "accepted" if risk.accepted else "known" if risk.known else ""
 
 
 def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
@@ -222,7 +222,7 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     names = [short_name(risk.workload) for risk in worst_by_workload(risks)]
     if not risks[0].expected:
         return f"{plural(len(risks), 'risk')} of {format_names(names, 2)}"
-    return f"{plural(len(names), 'workload')} with a single pod, or with pods that cannot move"
+    return f"disruption of {plural(len(names), 'workload')} (single pod, or pods that cannot move)"
 
 
 def pool_name(pool: PoolReserve) -> str:

@@ -49,7 +49,7 @@ def with_risks(document: ReportDocument, report: Check, context: DocumentContext
 def _subject(report: Check) -> ScreenSubject:
     warnings = []
     if report.untried:
-        warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be tried.")
+        warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be checked.")
     if report.failing and (risk := sentences.control_plane_risk(report)):  # a pass shows it as a note
         warnings.append(as_sentence(risk))
     if not report.failing and (scale_ups := sentences.scale_up_sentence(report)):
