@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from msgspec import field
@@ -11,6 +12,7 @@ from kschedctl.objects.meta import Int32, KubeObject, LabelSelector, OpaqueField
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
 KEDA_DEFAULT_MAX: Final = 100
+_THRESHOLD: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,9})?(m|k|[MG]|[KMG]i)?")
 
 
 class AutoscalerTarget(KubeObject, frozen=True):
@@ -126,15 +128,44 @@ class KedaFallback(KubeObject, frozen=True):
 
 
 class KedaTriggerMetadata(OpaqueField, frozen=True):
-    """The settings of a trigger. They can hold credentials, so only a cron trigger's count is read."""
+    """The settings of a trigger. They can hold credentials, so only amounts and a container's name are read.
+
+    Each scaler in kedacore/keda v2.20.2, pkg/scalers, has its own name for the threshold. These are the common ones.
+    """
 
     desired_replicas: Int32 | str = 0
+    container_name: str = ""
+    lag_threshold: float | str = ""
+    list_length: float | str = ""
+    message_count: float | str = ""
+    pending_entries_count: float | str = ""
+    query_value: float | str = ""
+    queue_length: float | str = ""
+    target_metric_value: float | str = ""
+    target_query_value: float | str = ""
+    target_queue_size: float | str = ""
+    target_value: float | str = ""
+    threshold: float | str = ""
+    value: float | str = ""
+
+    @property
+    def thresholds(self) -> dict[str, str]:
+        """The thresholds that are set to an amount, by field."""
+        texts = {name: str(getattr(self, name)).removesuffix(".0") for name in _THRESHOLD_FIELDS}
+        return {name: text for name, text in texts.items() if _THRESHOLD.fullmatch(text)}
+
+
+_THRESHOLD_FIELDS: Final = tuple(
+    name for name in KedaTriggerMetadata.__struct_fields__ if name not in ("desired_replicas", "container_name")
+)
 
 
 class KedaTrigger(OpaqueField, frozen=True):
     """One entry of `spec.triggers`."""
 
     metadata: KedaTriggerMetadata = KedaTriggerMetadata()
+    type: str = ""
+    metric_type: str = ""
 
     @property
     def desired_replicas(self) -> int:

@@ -25,7 +25,7 @@ from kschedctl.objects.pod_groups import WorkloadSpec
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
-from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata, ScaledObjectSpec
+from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata
 from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.field_types import FieldType, field_types
@@ -233,6 +233,12 @@ def _reduce_node(node: Node) -> Node:
     return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))
 
 
+def _reduce_trigger(trigger: KedaTrigger) -> KedaTrigger:
+    """Keep a setting only if it is an amount, since the same name can hold anything for another scaler."""
+    metadata = KedaTriggerMetadata(trigger.desired_replicas, trigger.metadata.container_name)
+    return replace(trigger, metadata=replace(metadata, **trigger.metadata.thresholds))
+
+
 _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
@@ -242,9 +248,7 @@ _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     Node: lambda node, _: _reduce_node(node),
     PersistentVolumeSpec: lambda spec, _: _reduce_volume_spec(spec),
     ServiceSpec: lambda spec, _: ServiceSpec(spec.selector),
-    ScaledObjectSpec: lambda spec, _: replace(
-        spec, triggers=(KedaTrigger(KedaTriggerMetadata(spec.scheduled_replicas)),) if spec.scheduled_replicas else ()
-    ),
+    KedaTrigger: lambda trigger, _: _reduce_trigger(trigger),
     StorageClass: lambda obj, _: replace(obj, parameters={}),
     VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),
     WorkloadSpec: lambda spec, _: replace(spec, pod_group_templates=(), composite_pod_group_templates=()),

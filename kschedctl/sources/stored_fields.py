@@ -18,6 +18,7 @@ from kschedctl.objects.apps import CronJobSpec
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
+from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata, ScaledObjectSpec
 from kschedctl.sources.field_types import FieldType, field_types
 from kschedctl.sources.stored_kinds import ReleaseNumber
 
@@ -78,6 +79,8 @@ def _without_later_entries(release: ReleaseNumber, api_struct: Struct) -> Struct
         case CronJobSpec(job_template=job) if release <= (0, 7, 0):
             template = replace(job.spec.template, kschedctl_references=(), kschedctl_security="")
             return replace(api_struct, job_template=replace(job, spec=replace(job.spec, template=template)))
+        case ScaledObjectSpec(scheduled_replicas=count) if release <= (0, 9, 0):
+            return replace(api_struct, triggers=(KedaTrigger(KedaTriggerMetadata(count)),) if count else ())
         case PodStatus() if release < (0, 4, 0):
             return replace(
                 api_struct,

@@ -15,17 +15,22 @@ from kschedctl.objects.workload_autoscalers import AutoscalerMetric, CustomMetri
 
 
 class MetricLoad(NamedTuple):
-    """A metric's recorded value divided by its target, which is None without a value."""
+    """A metric's recorded value divided by its target, which is None without a value.
+
+    `is_stricter` says whether the metric is new, or has a lower target than before.
+    """
 
     name: str
     ratio: Fraction | None
-    has_lower_target: bool
+    is_stricter: bool
 
 
 def custom_metric_loads(
     old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler, pod_count: int
 ) -> Iterator[MetricLoad]:
-    """Yield the load of each metric that an HPA has both before and after a change."""
+    """Yield the load of each metric that an HPA has after a change. The status has none for a new one."""
+    for added in _added_metrics(old, new):
+        yield MetricLoad(added.metric.name, None, is_stricter=True)
     for metric_type, before, after in _kept_metrics(old, new):
         if target := _total(after.target, pod_count):
             recorded = _find(old.status.current_metrics or (), metric_type, after)
@@ -35,12 +40,33 @@ def custom_metric_loads(
 
 
 def changes_custom_target(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> bool:
-    """Return whether an edit changes the amount of a target, or whether that is an average."""
+    """Return whether an edit adds a metric, or changes the amount of a target or whether that is an average."""
     for _, before, after in _kept_metrics(old, new):
         changes_type = (before.target.average_value is None) != (after.target.average_value is None)
         if changes_type or _total(before.target, 1) != _total(after.target, 1):
             return True
-    return False
+    return bool(_added_metrics(old, new))
+
+
+def shows_all_metrics(autoscaler: HorizontalPodAutoscaler) -> bool:
+    """Return whether the input has an HPA's metrics. Older snapshots keep none, or empty entries for some types."""
+    spec = autoscaler.spec
+    has_entries = bool(spec.metrics or spec.target_cpu_utilization_percentage) or autoscaler.metadata.is_handwritten
+    return has_entries and AutoscalerMetric() not in spec.metrics
+
+
+def _added_metrics(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> list[CustomMetric]:
+    def series(metric_type: str, source: CustomMetric) -> object:
+        return metric_type, source.metric, source.described_object
+
+    if not shows_all_metrics(old):
+        return []
+    old_series = [series(*entry) for entry in _custom_metrics(old.spec.metrics)]
+    return [
+        source
+        for metric_type, source in _custom_metrics(new.spec.metrics)
+        if series(metric_type, source) not in old_series
+    ]
 
 
 def _kept_metrics(

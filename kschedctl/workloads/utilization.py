@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from math import ceil
+from math import ceil, inf
 from typing import Final, NamedTuple
 
 from kschedctl.objects.pod import PodSpec
@@ -15,7 +15,7 @@ from kschedctl.objects.workload_autoscalers import (
     MetricValue,
     ResourceMetric,
 )
-from kschedctl.workloads.custom_metrics import changes_custom_target, custom_metric_loads
+from kschedctl.workloads.custom_metrics import changes_custom_target, custom_metric_loads, shows_all_metrics
 
 _DEFAULT_CPU_TARGET: Final = 80
 """What the API server sets for an HPA without metrics."""
@@ -50,7 +50,7 @@ def replicas_for_requests(
     unknown_loads = []
     earlier = earlier or autoscaler
     is_edited = allows_more_replicas(earlier, autoscaler)
-    lowered = _lowered_targets(earlier, autoscaler)
+    stricter = _stricter_targets(earlier, autoscaler)
     for metric in _targets(autoscaler):
         old_requests = [_request(spec, metric) for spec in running]
         # A missing request keeps the HPA from scaling, so setting it can start that.
@@ -65,10 +65,10 @@ def replicas_for_requests(
             current = usage * 100 // after if is_relative else usage // len(running)
             if (ratio := current / _target_amount(metric)) > 1 + tolerance:
                 desired = max(desired, ceil(ratio * len(running)))
-        elif has_lower_request or metric in lowered:
+        elif has_lower_request or metric in stricter:
             unknown_loads.append(metric.name)
     for load in custom_metric_loads(earlier, autoscaler, len(running)) if is_edited and running else ():
-        if load.ratio is None and load.has_lower_target:
+        if load.ratio is None and load.is_stricter:
             unknown_loads.append(load.name)
         elif load.ratio is not None and float(load.ratio) > 1 + tolerance:
             desired = max(desired, ceil(load.ratio * len(running)))
@@ -84,12 +84,15 @@ def allows_more_replicas(old: HorizontalPodAutoscaler, new: HorizontalPodAutosca
     return has_new_rules or changes_custom_target(old, new) or new.spec.max_replicas > old.spec.max_replicas
 
 
-def _lowered_targets(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> list[ResourceMetric]:
+def _stricter_targets(old: HorizontalPodAutoscaler, new: HorizontalPodAutoscaler) -> list[ResourceMetric]:
+    """Return the targets that an edit adds or lowers."""
+
     def identity(metric: ResourceMetric) -> object:
         return metric.name, metric.container, bool(metric.target.average_utilization)
 
     old_amounts = {identity(metric): _target_amount(metric) for metric in _targets(old)}
-    return [metric for metric in _targets(new) if _target_amount(metric) < old_amounts.get(identity(metric), 0)]
+    absent = inf if shows_all_metrics(old) else 0
+    return [metric for metric in _targets(new) if _target_amount(metric) < old_amounts.get(identity(metric), absent)]
 
 
 def _shows_all_loads(autoscaler: HorizontalPodAutoscaler) -> bool:

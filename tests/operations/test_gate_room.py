@@ -102,7 +102,10 @@ def test_custom_metric_in_the_annotations_of_v1(target, expected):
         for name, amount in amounts.items()
     }
 
-    assert verdict([WEB, live], [custom_hpa("external", "averageValue", target)]) == expected
+    edited = custom_hpa("external", "averageValue", target)
+    del edited["spec"]["metrics"][0]
+
+    assert verdict([WEB, live], [edited]) == expected
 
 
 def test_higher_target_frees_no_room():

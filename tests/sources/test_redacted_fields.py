@@ -138,6 +138,7 @@ OPAQUE = {
         "Container": ("name",),
         "MetricIdentifier": ("name",),
         "ResourceMetric": ("container",),
+        "KedaTriggerMetadata": ("container_name",),
         "VpaContainerPolicy": ("container_name",),
         "VpaContainerRecommendation": ("container_name",),
         "ContainerResourceClaim": ("name",),

@@ -23,7 +23,8 @@ from kschedctl.products.pod_controllers import is_simulated_key
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.replica_bounds import scale_target_key
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 from kschedctl.workloads.workload import pod_template
@@ -66,6 +67,7 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     api_state = result.api_state
     simulator = result.simulator
     keys = [workload_key(obj) for obj in result.spec.manifests if isinstance(obj, Deployment | StatefulSet | Job)]
+    keys += _targets_of_raised_schedules(api_state)
     bounds_by_workload = replica_bounds_by_workload(api_state) if keys else {}
     for key in dict.fromkeys(keys):
         workload = api_state.ownership.workload(key)
@@ -85,6 +87,14 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
                     f"pods would be missing when {starter}", [key], evidence=[f"{_problem(failed)}."]
                 )
                 yield with_pod_cause(finding, failed)
+
+
+def _targets_of_raised_schedules(api_state: ApiState) -> Iterator[WorkloadKey]:
+    """Yield the workloads for which a cron trigger of KEDA asks for more replicas than before."""
+    for scaler in api_state.all(ScaledObject):
+        live = api_state.loaded.find(ScaledObject, scaler.name, scaler.namespace) or ScaledObject()
+        if scaler.spec.scheduled_replicas > live.spec.scheduled_replicas:
+            yield scale_target_key(scaler)
 
 
 @runs_on(SettledCluster)

@@ -49,7 +49,7 @@ REPLICAS_MAY_FALL = register(
     "Raise the minimum of the autoscaler instead of the replicas of the workload",
 )
 
-_MAX_FALLBACK_PODS: Final = 5000
+_MAX_TRIAL_PODS: Final = 5000
 
 
 @runs_on(SettledCluster)
@@ -154,7 +154,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     if not (fallback_counts := list(_fallback_counts(api_state, owners.union(map(workload_key, manifests))))):
         return
     targets_text = listed(f"{title_of(user_facing_key(workload))} to {count}" for workload, count in fallback_counts)
-    fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
+    fallback_fits = None if simulator is None else replicas_fit(simulator, fallback_counts)
     outlooks = {True: "fits", False: "may not fit", None: "simulate --scale can check"}
     yield KEDA_FALLBACK.finding(
         f"if triggers fail, KEDA's fallback scales {targets_text}, which {outlooks[fallback_fits]}",
@@ -163,14 +163,15 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     )
 
 
-def _fallback_fits(simulator: Simulator, fallback_counts: Sequence[tuple[Workload, int]]) -> bool:
-    if sum(fallback_replicas for _, fallback_replicas in fallback_counts) > _MAX_FALLBACK_PODS:
+def replicas_fit(simulator: Simulator, counts: Sequence[tuple[Workload, int]]) -> bool:
+    """Return whether all new pods would run if the workloads had these replica counts at the same time."""
+    if sum(replicas for _, replicas in counts) > _MAX_TRIAL_PODS:
         return False  # the trial would be slow, so assume that it fails
     from kschedctl.simulation.replicas import scale
 
     with simulator.fork() as forked_simulator:
-        for workload, fallback_replicas in fallback_counts:
-            scale(forked_simulator.api_state, workload, fallback_replicas)
+        for workload, replicas in counts:
+            scale(forked_simulator.api_state, workload, replicas)
         forked_simulator.settle()
         return not forked_simulator.newly_unscheduled
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kschedctl.findings.checks.mutations import VPA_UPDATE_PENDING
+from kschedctl.findings.checks.replicas import replicas_fit
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
@@ -17,13 +18,16 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import (
     demand_of_new_pods,
     has_edited_autoscaler,
+    is_resized,
     replica_bounds_by_workload,
     replica_demand,
     scale_target,
 )
 from kschedctl.simulation.controllers.vpa_updater import active_vpa, limit_ranges_in
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
 from kschedctl.workloads.right_sizing import EntryRemark
 
 RIGHT_SIZE_SKIPPED = register(
@@ -54,8 +58,8 @@ HPA_LOAD_UNKNOWN = register(
     "hpa-load-unknown",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "An HPA may add pods after a lower or first request, a lower target or a higher maximum, and the input lacks "
-    "the current load.",
+    "An HPA or ScaledObject may add pods after an edit, or after a lower or first request, and the input lacks the "
+    "current load. After an edit alone, a note if its maximum fits.",
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
 )
@@ -105,10 +109,11 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
     """Report the HPAs that may answer an edit or lower requests with more replicas than were simulated."""
     api_state = settled.result.api_state
     has_changes = settled.result.spec.manifests or settled.result.spec.changes
+    edited = []
     for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
         workload = scale_target(api_state, key)
         replicas = (workload and replica_count(workload)) or 0
-        if bounds.paused or not bounds.scales_out or not replicas:
+        if bounds.paused or not bounds.scales_out or workload is None or not replicas:
             continue
         demand = demand_of_new_pods(api_state, key)
         is_edited = has_edited_autoscaler(api_state, key)
@@ -126,7 +131,9 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
             yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning), next_step=step)
         if replicas >= bounds.maximum:
             continue
-        if resources := demand.unknown_loads:
+        if demand.unknown_loads and is_edited and not is_resized(api_state, key):
+            edited.append((workload, bounds))
+        elif resources := demand.unknown_loads:
             change = "its new settings" if is_edited else f"the new {resources[0]} request"
             yield HPA_LOAD_UNKNOWN.finding(
                 f"with {change}, an HPA may add replicas to {title_of(key)}",
@@ -142,6 +149,28 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
                 [key],
                 evidence=["Those replicas are not counted."],
             )
+    if edited:
+        yield from _edits_without_load(settled.result.simulator, edited)
+
+
+def _edits_without_load(simulator: Simulator, edited: Sequence[tuple[Workload, ReplicaBounds]]) -> Iterator[Finding]:
+    """Try the edited autoscalers at their maximum together, since the same release can take all of them there."""
+    fits = replicas_fit(simulator, [(workload, bounds.maximum) for workload, bounds in edited])
+    company = " if the other edited autoscalers scale up too" if len(edited) > 1 else ""
+    outlook = "they would fit" if fits else f"not all would fit{company}"
+    for workload, bounds in edited:
+        key = scale_target_key(bounds.source)
+        source = title_of(workload_key(bounds.source))
+        yield HPA_LOAD_UNKNOWN.finding(
+            f"with its new settings, {source} may add replicas to {title_of(key)}",
+            [key],
+            evidence=[
+                "The cluster has not recorded the load for those settings.",
+                f"It can go from {replica_count(workload)} to {bounds.maximum} replicas, and {outlook}.",
+            ],
+            weight=unknown_if(not fits),
+            next_step="Lower the maximum, or make room for it. To see what is missing, add --replicas max",
+        )
 
 
 @runs_on(SettledCluster)

@@ -18,6 +18,7 @@ from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.keda_triggers import generated_hpa_versions
 from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
 from kschedctl.workloads.utilization import ReplicaDemand, allows_more_replicas, replicas_for_requests
 from kschedctl.workloads.workload import pod_template, user_facing_key
@@ -93,7 +94,7 @@ class HorizontalAutoscaler(Controller):
         pods = api_state.descendant_pods(key)
         is_updated = all(pod_key(pod) in api_state.tracked_by_key and api_state.is_available(pod) for pod in pods)
         is_edited = has_edited_autoscaler(api_state, key)
-        needs_new_pods = not is_edited or _is_resized(api_state, key)
+        needs_new_pods = not is_edited or is_resized(api_state, key)
         if workload is None or (needs_new_pods and not is_updated) or len(pods) != replica_count(workload):
             return False
         bounds = self._awaited_workloads.pop(key)
@@ -150,7 +151,7 @@ class HorizontalAutoscaler(Controller):
 
 def demand_of_new_pods(api_state: ApiState, key: WorkloadKey) -> ReplicaDemand:
     """Return what a workload's HPAs want, if they were edited, or if its template or its VPA has resized its pods."""
-    if not _is_resized(api_state, key):
+    if not is_resized(api_state, key):
         pods = api_state.original.descendant_pods(key) if has_edited_autoscaler(api_state, key) else ()
         running_pod = next(filter(is_healthy, pods), None)
         return replica_demand(api_state, key, running_pod.spec) if running_pod else ReplicaDemand()
@@ -169,10 +170,18 @@ def _autoscaler_versions(
 ) -> list[tuple[HorizontalPodAutoscaler, HorizontalPodAutoscaler]]:
     """Return each HPA of a workload as it was earlier, and as it is now. A new one stands for both."""
     autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
-    return [(earlier.find(HorizontalPodAutoscaler, hpa.name, hpa.namespace) or hpa, hpa) for hpa in autoscalers]
+    versions = [(earlier.find(HorizontalPodAutoscaler, hpa.name, hpa.namespace) or hpa, hpa) for hpa in autoscalers]
+    for scaler in api_state.index(ScaledObject, scale_target_key).get(key, {}).values():
+        old_scaler = earlier.find(ScaledObject, scaler.name, scaler.namespace) or scaler
+        # KEDA's webhook allows no other HPA for the same workload.
+        live_hpa = versions[0][0] if versions else None
+        if generated := generated_hpa_versions(old_scaler, scaler, live_hpa):
+            return [generated]
+    return versions
 
 
-def _is_resized(api_state: ApiState, key: WorkloadKey) -> bool:
+def is_resized(api_state: ApiState, key: WorkloadKey) -> bool:
+    """Return whether a workload's template or its VPA has changed so that new pods get other resources."""
     if vpa := active_vpa(api_state, key):
         old_vpa = api_state.loaded.find(VerticalPodAutoscaler, vpa.name, vpa.namespace)
         if old_vpa is None or old_vpa.spec != vpa.spec:

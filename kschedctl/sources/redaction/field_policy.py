@@ -181,6 +181,7 @@ KEPT: Final = MappingProxyType(
         workload_autoscalers.ResourceMetric: ("name",),
         workload_autoscalers.ScalingRules: ("select_policy",),
         workload_autoscalers.KedaFallback: ("behavior",),
+        workload_autoscalers.KedaTrigger: ("type", "metric_type"),
         workload_autoscalers.KedaTriggerMetadata: ("desired_replicas",),  # reduced to a number
         core.ServicePort: ("protocol",),
         workload_autoscalers.VpaUpdatePolicy: ("update_mode",),

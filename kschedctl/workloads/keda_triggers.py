@@ -1,0 +1,83 @@
+"""The HPA that KEDA generates for a ScaledObject, before and after an edit of its triggers.
+
+A cpu or memory trigger becomes a Resource metric. Any other becomes an External metric whose name starts with the
+trigger's position, such as `s0-prometheus`. The status of the live HPA has the load of each.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.objects.workload_autoscalers import (
+    AutoscalerMetric,
+    CustomMetric,
+    HorizontalPodAutoscaler,
+    KedaTrigger,
+    MetricIdentifier,
+    MetricValue,
+    ResourceMetric,
+    ScaledObject,
+)
+
+
+def generated_hpa_versions(
+    old: ScaledObject, new: ScaledObject, live: HorizontalPodAutoscaler | None
+) -> tuple[HorizontalPodAutoscaler, HorizontalPodAutoscaler] | None:
+    """Return the HPA for both versions of a ScaledObject, or None if the input shows no edit that concerns it."""
+    live = live or HorizontalPodAutoscaler()
+    live_sources = {label: _live_source(live, index) for index, label, _ in _load_triggers(old)}
+
+    def generated_hpa(scaler: ScaledObject) -> HorizontalPodAutoscaler:
+        metrics = tuple(
+            _metric(trigger, live_sources.get(label) or CustomMetric(MetricIdentifier(label)))
+            for _, label, trigger in _load_triggers(scaler)
+        )
+        spec = replace(
+            live.spec,
+            min_replicas=max(scaler.spec.min_replica_count, 1),
+            max_replicas=scaler.spec.maximum,
+            metrics=metrics,
+            target_cpu_utilization_percentage=None,
+        )
+        return HorizontalPodAutoscaler(spec=spec, status=live.status)
+
+    before = generated_hpa(old)
+    after = generated_hpa(new)
+    # A ScaledObject must have a trigger, but older snapshots keep none with its type.
+    has_triggers = any(trigger.type for trigger in old.spec.triggers)
+    return (before, after) if has_triggers and after.spec.metrics and before != after else None
+
+
+def _load_triggers(scaler: ScaledObject) -> Iterator[tuple[int, str, KedaTrigger]]:
+    """Yield the triggers that follow a load, with their position and a label that survives a change of order."""
+    counts: Counter[str] = Counter()
+    for index, trigger in enumerate(scaler.spec.triggers):
+        counts[trigger.type] += 1
+        if trigger.type != "cron":
+            yield index, f"{trigger.type} {counts[trigger.type]}", trigger
+
+
+def _live_source(live: HorizontalPodAutoscaler, index: int) -> CustomMetric | None:
+    sources = filter(None, (metric.external for metric in live.spec.metrics))
+    return next((source for source in sources if source.metric.name.startswith(f"s{index}-")), None)
+
+
+def _metric(trigger: KedaTrigger, source: CustomMetric) -> AutoscalerMetric:
+    """Return a trigger's metric. If its threshold is a default or is not read, the live target stays."""
+    target = _target(trigger)
+    if trigger.type not in ("cpu", "memory"):
+        return AutoscalerMetric(external=replace(source, target=target or source.target))
+    metric = ResourceMetric(trigger.type, trigger.metadata.container_name, target or MetricValue())
+    return AutoscalerMetric(container_resource=metric) if metric.container else AutoscalerMetric(resource=metric)
+
+
+def _target(trigger: KedaTrigger) -> MetricValue | None:
+    threshold = next(iter(trigger.metadata.thresholds.values()), None)
+    if threshold is None:
+        return None
+    if trigger.metric_type == "Utilization":
+        return MetricValue(average_utilization=int(threshold)) if threshold.isdecimal() else None
+    return MetricValue(value=threshold) if trigger.metric_type == "Value" else MetricValue(average_value=threshold)
