@@ -95,3 +95,31 @@ def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum,
     result, report = ask(f"capacity {name}/web -c c.json", c=[*nodes(), *running(), hpa(2, maximum)])
     (reach,) = report["autoscalers"]
     assert (result, reach["running"], reach["reachable"], reach["maximum"]) == (code, 2, 12, maximum)
+
+
+LOWER_COUNTS = {
+    "scale": "--scale deploy/web={count}",
+    "patch": "--strategic-patch patch.json",
+    "manifest": "-f m.json",
+    "manifest, then scale": "-f same.json --scale deploy/web={count}",
+}
+
+
+@pytest.mark.slow(keep=4)
+@pytest.mark.parametrize("options", LOWER_COUNTS.values(), ids=LOWER_COUNTS)
+@pytest.mark.parametrize(
+    ("count", "autoscalers", "deleted"),
+    [
+        (1, [hpa(1, 5)], 0),
+        (0, [scaled_object()], 0),
+        (1, [], 2),
+        (0, [hpa(1, 5)], 3),
+        (1, [scaled_object({"paused": "true"})], 2),
+    ],
+)
+def test_autoscaler_undoes_a_lower_count_in_every_form(ask, options, count, autoscalers, deleted):
+    cluster = [*nodes(), *running("abc"), *autoscalers]
+    command = f"simulate -c c.json {options.format(count=count)}"
+    _, report = ask(command, c=cluster, m=[deployment(count)], patch=deployment(count), same=[deployment(3)])
+
+    assert (report["verdict"], len(report["removed"]), counts(report)) == ("yes", deleted, (0, 0))
