@@ -11,21 +11,29 @@ from functools import cached_property
 from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.products.appliers import APPLIERS, HELM_CLI, KUBECTL, Applier, ApplySetting
-from kschedctl.products.deploy_tools import CHART_LABEL, RELEASE_LABEL
+from kschedctl.products.deploy_tools import CHART_LABEL, RELEASE_LABEL, Option
 from kschedctl.products.sync_errors import RENDERED
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import Release
 
 
 class ApplyMethod(Struct, frozen=True):
-    """How one manifest reaches the API server. `is_server_side` is None if the input does not show it."""
+    """How one manifest reaches the API server.
+
+    Attributes:
+        applier: The deploy tool.
+        is_server_side: Whether it uses a server-side apply, or None if the input does not show that.
+        replaces: Whether it overwrites the live object instead of merging into it.
+    """
 
     applier: Applier
     is_server_side: bool | None
+    replaces: bool = False
 
 
 class ApplyMethods:
@@ -37,7 +45,8 @@ class ApplyMethods:
 
     def of_object(self, manifest: TopLevel) -> ApplyMethod:
         """Return the method for a manifest of a simulated kind."""
-        return self._decide(_marks(manifest.metadata), self._release.live_object(manifest))
+        method = self._decide(_marks(manifest.metadata), self._release.live_object(manifest))
+        return replace(method, replaces=self._release.has_option(manifest, Option.REPLACE))
 
     def of_document(self, document: Mapping[str, Any]) -> ApplyMethod:
         """Return the method for a manifest of another kind, whose live object the input does not have."""

@@ -15,12 +15,14 @@ from kschedctl.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.manifests import manifest_problems
 from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
+from kschedctl.apiserver.variable_clashes import changed_sources, clash
 from kschedctl.objects.field_errors import NOT_FOUND, REQUIRED_VALUE
 from kschedctl.objects.json_patch import pointer, value_at
-from kschedctl.objects.manifest_spec import with_manifest
+from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec, pod_spec_of, with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.typed_decoding import decode
+from kschedctl.sources.variable_sources import LITERAL
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import pod_template
@@ -34,7 +36,20 @@ def patch_violations(
     obj: TopLevel, partial: PartialDocument, live: TopLevel | None, gates: AdmissionGates
 ) -> Iterator[RuleViolation]:
     """Yield the errors that a patch causes, or else one that it may cause."""
-    yield from list(_new_errors(obj, partial, live, gates)) or _possible_clashes(partial, live)
+    errors = list(_new_errors(obj, partial, live, gates)) or list(_variable_clashes(partial, live))
+    yield from errors or _possible_clashes(partial, live)
+
+
+def _variable_clashes(partial: PartialDocument, live: TopLevel | None) -> Iterator[RuleViolation]:
+    """Yield the variables that keep their live source. After an earlier write, that source may be gone."""
+    if live is None or isinstance(pod_spec_of(live), ManifestPodSpec | PatchedPodSpec):
+        return
+    for variable, source in changed_sources(partial.new, live):
+        parent = variable.path if LITERAL in (variable.source, source.field) else (*variable.path, "valueFrom")
+        if _keeps_omitted_fields(partial, parent):
+            field = "valueFrom" if variable.source == LITERAL else source.field
+            origin = f"the live variable has a {source.field}, and a patch keeps the fields that it does not name"
+            yield clash(variable, source, origin, f"Add {field}: null to the patch")
 
 
 def _new_errors(

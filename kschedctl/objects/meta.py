@@ -52,18 +52,34 @@ class OwnerReference(KubeObject, frozen=True):
     unread_fields = "blockOwnerDeletion"
 
 
+class VariableSource(KubeObject, frozen=True):
+    """Where a variable of a live workload gets its value.
+
+    Attributes:
+        field: `value`, or the field of `valueFrom`.
+        manager: Who has set it, if that is not the object's deploy tool.
+        unapplied: Whether the object has a last-applied configuration that lacks it.
+    """
+
+    field: str = ""
+    manager: str = ""
+    unapplied: bool = False
+
+
 class FieldOwnership(KubeObject, frozen=True):
-    """Our summary of `managedFields`.
+    """Our summary of `managedFields` and of the last-applied configuration.
 
     Attributes:
         manager: The field manager of the object's deploy tool.
         server_side: Whether that tool last used a server-side apply.
         others: For each manager that the tool can conflict with, the digests of its fields and of their values.
+        variables: The sources that a write can clash with, by the digest of their container and name.
     """
 
     manager: str = ""
     server_side: bool = False
     others: dict[str, dict[str, str]] = {}
+    variables: dict[str, VariableSource] = {}
 
 
 class ObjectMeta(KubeObject, frozen=True):

@@ -42,6 +42,8 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         markers: The labels and annotations that show that it applies an object.
         is_server_side: How it applies if nothing else shows that. None if both kinds of apply are common.
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
+        adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
+        reads_last_applied: Whether its client-side apply takes the previous manifest from kubectl's annotation.
         drops_unknown_fields: Whether it removes the unknown fields of built-in kinds before it applies them.
         validates_fields: Whether its client-side apply rejects unknown fields by default.
         recreation_annotation: The annotation with which it recreates an object only if an immutable field changes.
@@ -54,6 +56,8 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     markers: tuple[str, ...] = ()
     is_server_side: bool | None = None
     force_flag: str = ""
+    adopted_managers: tuple[str, ...] = ()
+    reads_last_applied: bool = False
     drops_unknown_fields: bool = False
     validates_fields: bool = False
     recreation_annotation: str = ""
@@ -77,6 +81,7 @@ KUBECTL: Final = Applier(
     client_side_manager="kubectl-client-side-apply",
     is_server_side=False,
     force_flag="--force-conflicts",
+    reads_last_applied=True,
     validates_fields=True,
 )
 APPLIERS: Final = (
@@ -101,6 +106,7 @@ APPLIERS: Final = (
         manager="kustomize-controller",
         markers=("kustomize.toolkit.fluxcd.io/name",),
         is_server_side=True,
+        adopted_managers=("kubectl", "before-first-apply"),
         drops_unknown_fields=True,
         recreation_annotation="kustomize.toolkit.fluxcd.io/force: enabled",
     ),
@@ -109,6 +115,8 @@ APPLIERS: Final = (
         source=_ARGO_CD,
         manager="argocd-controller",
         markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
+        adopted_managers=("kubectl-client-side-apply",),
+        reads_last_applied=True,
         setting=ApplySetting(
             source=_ARGO_CD,
             kind="Application",

@@ -12,13 +12,13 @@ from typing import Any, Final, TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.events import PREEMPTED, ROUTINE_REASONS, CoreEvent, InvolvedObject
 from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, kind_of
 from kschedctl.objects.leases import CONTROL_PLANE_LEASES, Lease
-from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.meta import FieldOwnership, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -205,6 +205,27 @@ def with_managed_fields(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memor
     obj = with_change_time(obj, source)
     if obj.metadata.owner_references or isinstance(obj, Pod | Node):  # they are many, and no release has them
         return obj
+    return _with_variable_sources(_with_ownership(obj, source), source)
+
+
+def _with_variable_sources(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+    if not isinstance(obj, Deployment | StatefulSet | DaemonSet | CronJob):
+        return obj
+    if not isinstance(source, Mapping) and b'"env"' not in bytes(source):
+        return obj
+    from kschedctl.sources.variable_sources import variable_sources
+
+    try:
+        variables = variable_sources(source if isinstance(source, Mapping) else msgspec.json.decode(source))
+    except (*_DECODE_ERRORS, AttributeError, TypeError, ValueError):
+        return obj
+    if not variables:
+        return obj
+    ownership = replace(obj.metadata.kschedctl_ownership or FieldOwnership(), variables=variables)
+    return replace(obj, metadata=replace(obj.metadata, kschedctl_ownership=ownership))
+
+
+def _with_ownership(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
     try:
         managed = msgspec.convert(source, _Managed) if isinstance(source, Mapping) else _MANAGED_DECODER.decode(source)
         if not managed.metadata.managed_fields:

@@ -57,6 +57,15 @@ def ownership_of(document: Mapping[str, Any]) -> FieldOwnership | None:
     return None
 
 
+def foreign_entries(document: Mapping[str, Any]) -> list[_Entry]:
+    """Return the entries of `managedFields` that are not the deploy tool's. Without a known tool, return none."""
+    entries = document["metadata"].get("managedFields") or []
+    for applier in APPLIERS:
+        if own_entries := [entry for entry in entries if _is_written_by(applier, entry)]:
+            return [entry for entry in entries if entry not in own_entries]
+    return []
+
+
 def _is_written_by(applier: Applier, entry: _Entry) -> bool:
     """Return whether an entry records an apply. `kubectl scale` has the same manager, but writes a subresource."""
     is_update = entry.get("operation") != "Apply"

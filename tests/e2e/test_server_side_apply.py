@@ -11,6 +11,7 @@ import pytest
 
 from kschedctl.apiserver.server_side_apply import LIST_KEYS
 from tests.e2e.generated_releases import generate
+from tests.support import manifests as m
 
 HELM = shutil.which("helm")
 FIRST_SEED = int(os.environ.get("E2E_FIRST_SEED", "0"))
@@ -75,3 +76,42 @@ def test_list_keys_are_those_of_the_api_server(control_plane):
         real.pop("ephemeralContainers", None)  # no manifest may set them
 
         assert keys == {field: names for field, names in real.items() if names}
+
+
+VALUE = {"name": "LEVEL", "value": "debug"}
+NODE_NAME = {"name": "LEVEL", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
+CPU_LIMIT = {"name": "LEVEL", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}}
+VARIABLE_HISTORIES = [
+    (applied, edited, new)
+    for applied in ([], [VALUE], [NODE_NAME])
+    for edited in (None, VALUE | {"value": "info"}, NODE_NAME)
+    for new in (VALUE, NODE_NAME, CPU_LIMIT)
+]
+"""What was applied, what someone then wrote with a patch, and what is applied next."""
+
+
+@pytest.mark.parametrize("flags", [[], ["--server-side", "--force-conflicts"]], ids=["client-side", "server-side"])
+def test_gate_agrees_on_the_sources_of_variables(cluster, flags):
+    def kubectl(*arguments):
+        command = [cluster.plane.binaries / "kubectl", "-n", cluster.namespace, "--cache-dir", cluster.directory]
+        return subprocess.run([*command, *arguments], capture_output=True, check=False).returncode == 0
+
+    def manifest(number, variables):
+        spec = m.pod_spec(10)
+        spec["containers"][0]["env"] = variables
+        return cluster.write(m.deployment(f"app{number}", 0, spec))
+
+    cluster.add_nodes("a1")
+    for number, (applied, edited, _) in enumerate(VARIABLE_HISTORIES):
+        assert kubectl("apply", *flags, "-f", manifest(number, applied))
+        if edited:
+            patch = [{"op": "add", "path": "/spec/template/spec/containers/0/env", "value": [edited]}]
+            assert kubectl("patch", f"deployment/app{number}", "--type=json", "-p", json.dumps(patch))
+    files = [manifest(number, [new]) for number, (_, _, new) in enumerate(VARIABLE_HISTORIES)]
+    report = cluster.snapshot().predict("gate", *(f"--filename={file}" for file in files), "--no-fixes").report
+
+    rejections = [finding for finding in report["findings"] if finding["code"] == "apply-rejected"]
+    predicted = {obj["name"] for finding in rejections for obj in finding["objects"]}
+    real = {f"app{number}" for number, file in enumerate(files) if not kubectl("apply", *flags, "-f", file)}
+    assert predicted == real
+    assert 0 < len(real) < len(files)

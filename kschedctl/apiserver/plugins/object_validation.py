@@ -58,10 +58,15 @@ class ObjectValidation(AdmissionPlugin):
         if request.method and not any(violation.is_certain for violation in violations):
             from kschedctl.apiserver.client_side_apply import patch_order_doubts
             from kschedctl.apiserver.server_side_apply import apply_violations
+            from kschedctl.apiserver.variable_clashes import applied_clashes
 
             yield from apply_violations(request, request.method, self.inputs)
-            if request.method.is_server_side is False and not request.may_recreate:
-                yield from patch_order_doubts(request.document or {}, request.old_object, self.inputs.release)
+            if request.may_recreate:
+                return
+            document = request.document or {}
+            yield from applied_clashes(document, request.old_object, request.method, self.inputs.release)
+            if request.method.is_server_side is False:
+                yield from patch_order_doubts(document, request.old_object, self.inputs.release)
 
     def _invalid_fields(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         obj = request.submitted or request.object

@@ -364,6 +364,7 @@ REPLACED_FIELDS: Final = MappingProxyType(
     {
         m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
         m.FieldOwnership: ("manager", "others"),
+        m.VariableSource: ("field", "manager"),
         m.OwnerReference: ("name", "uid"),
         m.LabelSelectorRequirement: ("values",),
         m.NodeSelectorRequirement: ("values",),
