@@ -41,6 +41,7 @@ class RenderedApplication(Struct):
         state: The value of its `RENDERED` annotation.
         build_options: The flags that Kustomize needs for its sources, for Argo CD.
         data_files: The JSON files in its directories that Argo CD can neither decode nor skip.
+        dependency_urls: Where Argo CD downloads the dependencies of its charts.
     """
 
     resource: Object = {}
@@ -56,6 +57,7 @@ class RenderedApplication(Struct):
     state: str = "true"
     build_options: set[str] = field(default_factory=set)
     data_files: list[str] = []
+    dependency_urls: list[str] = []
 
     @property
     def name(self) -> str:

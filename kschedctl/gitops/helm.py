@@ -17,7 +17,8 @@ from kschedctl.gitops.chart_inputs import check_chart, check_local_dependencies
 from kschedctl.gitops.documents import Document, Object, get, load, parse
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.programs import Programs
-from kschedctl.gitops.repository_files import digest, input_files
+from kschedctl.gitops.removed_versions import MAX_ARCHIVE_BYTES, without_removed_versions
+from kschedctl.gitops.repository_files import digest, input_files, read_text
 from kschedctl.products.sync_errors import SyncErrorCode
 
 _STABLE_KINDS: Final = {
@@ -38,18 +39,12 @@ _STABLE_KINDS: Final = {
     "storage.k8s.io/v1": "CSIDriver StorageClass",
 }
 """Every supported cluster serves them. Without a cluster, Helm lists API versions but not their kinds."""
-_REMOVED_VERSION_TEST: Final = re.compile(
-    rb'APIVersions\.Has\s+"(apps|autoscaling|batch|extensions|policy|networking\.k8s\.io'
-    rb'|(apiextensions|discovery|rbac\.authorization)\.k8s\.io)/v\dbeta\d"'
-)
-"""A template's test for a beta version that no supported cluster serves by default."""
 _DEPENDENCY_ERROR: Final = re.compile(
     r"the lock file \(\S+\) is out of sync with the dependencies file \(\S+\)"
     r"|directory \S+ not found"
     r"|can't get a valid version for (dependency \S+|\d+ subchart\(s\): \"\S+\")"
 )
 """The errors of `helm dependency build` that quote no values, so that a report may repeat them."""
-_MAX_ARCHIVE_BYTES: Final = 16 * 1024 * 1024
 
 
 class ChartRelease(Struct, frozen=True, kw_only=True):
@@ -94,7 +89,7 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
             root = programs.writable(root, root)  # a template can read every file below its chart
         chart = _with_dependencies(programs, root, release)
         chart = _with_defaults(programs, chart, release.defaults)
-        chart = _without_removed_versions(programs, chart)
+        chart = without_removed_versions(programs, chart)
         for text in release.values:
             path = programs.directory() / "values.yaml"
             path.write_text(text, "utf-8")
@@ -130,26 +125,10 @@ def _file_may_mention(path: Path, words: Sequence[bytes]) -> bool:
         return any(word in path.read_bytes() for word in words)
     try:
         with gzip.open(path) as archive:
-            content = archive.read(_MAX_ARCHIVE_BYTES)
+            content = archive.read(MAX_ARCHIVE_BYTES)
     except (OSError, EOFError, zlib.error):
         return True
-    return len(content) == _MAX_ARCHIVE_BYTES or any(word in content for word in (*words, b".tgz"))
-
-
-def _without_removed_versions(programs: Programs, chart: Path) -> Path:
-    """Return a chart whose tests for removed API versions fail, as in a cluster.
-
-    `helm template` lists every version that its client library knows, and has no flag to take one away.
-    """
-    templates = (path for path in chart.rglob("*") if path.suffix in (".yaml", ".yml", ".tpl") and path.is_file())
-    affected = [path for path in templates if _REMOVED_VERSION_TEST.search(path.read_bytes())]
-    if not affected:
-        return chart
-    copy = Path(shutil.copytree(chart, programs.directory() / chart.name, copy_function=shutil.copyfile))
-    for path in affected:
-        text = _REMOVED_VERSION_TEST.sub(b'APIVersions.Has "removed"', path.read_bytes())
-        (copy / path.relative_to(chart)).write_bytes(text)
-    return copy
+    return len(content) == MAX_ARCHIVE_BYTES or any(word in content for word in (*words, b".tgz"))
 
 
 def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> Path:
@@ -158,6 +137,21 @@ def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> 
     copy = Path(shutil.copytree(chart, programs.directory() / chart.name))
     (copy / "values.yaml").write_text(json.dumps(defaults, ensure_ascii=False), "utf-8")
     return copy
+
+
+def dependency_downloads(root: Path, chart: Path) -> list[str]:
+    """Return the URLs that building a chart's dependencies reads. Nothing is built if `charts/` has them all."""
+    file = chart / "Chart.yaml"
+    dependencies = get(load(read_text(root, file)), "dependencies", []) if file.is_file() else []
+    vendored = [path.name for path in chart.glob("charts/*")]
+
+    def is_vendored(name: str) -> bool:
+        return any(re.fullmatch(rf"{re.escape(name)}(-v?\d.*\.tgz)?", entry) for entry in vendored)
+
+    if all(is_vendored(str(get(dependency, "name", ""))) for dependency in dependencies):
+        return []
+    urls = (str(get(dependency, "repository", "")) for dependency in dependencies)
+    return [url for url in urls if url.startswith(("https://", "oci://"))]
 
 
 def _with_dependencies(programs: Programs, root: Path, release: ChartRelease) -> Path:

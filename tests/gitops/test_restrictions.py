@@ -1,7 +1,9 @@
 """What Argo CD and Flux refuse, or leave running, although an application renders."""
 
+import io
 import json
 import subprocess
+import tarfile
 
 import pytest
 
@@ -200,13 +202,72 @@ def test_removed_version_of_a_helm_release(version, expected):
     assert RenderedChange(root(flux(version)), root(flux(version), release) | CHART).outcome == expected
 
 
+def packaged(name, files):
+    """Return a subchart as `helm package` stores it in its parent."""
+    chart = {"Chart.yaml": f"{{apiVersion: v2, name: {name}, version: 1.0.0}}".encode()}
+    content = io.BytesIO()
+    with tarfile.open(fileobj=content, mode="w:gz") as archive:
+        for path, data in (chart | files).items():
+            member = tarfile.TarInfo(f"{name}/{path}")
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
+    return {f"charts/{name}-1.0.0.tgz": content.getvalue()}
+
+
+GUARDED = {
+    "templates/guard.yaml": b"apiVersion: v1\nkind: ConfigMap\nmetadata:\n"
+    b'  name: {{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}old{{ else }}current{{ end }}\n'
+}
+
+
 @pytest.mark.slow
 @NEEDS_HELM
-def test_chart_does_not_see_removed_api_versions():
-    guard = '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "old" }}{{ end }}'
-    files = root(helm_release()) | CHART | {"chart/templates/guard.yaml": guard}
+@pytest.mark.parametrize(
+    "files",
+    [GUARDED, packaged("cache", GUARDED), packaged("cache", packaged("common", GUARDED))],
+    ids=["chart", "subchart", "nested subchart"],
+)
+def test_chart_does_not_see_removed_api_versions(files):
+    chart = CHART | {f"chart/{path}": content for path, content in files.items()}
 
-    assert RenderedChange(root(), files).outcome == "rendered"
+    change = RenderedChange(root(), root(helm_release()) | chart)
+
+    assert change.outcome == "rendered"
+    assert "ConfigMap/current" in change.head
+
+
+def repository_secret(url, **fields):
+    metadata = {"name": "charts", "namespace": "argocd", "labels": {"argocd.argoproj.io/secret-type": "repository"}}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"url": url, **fields}}
+
+
+CHARTS_URL = "https://charts.example.com/stable"
+PRIVATE = repository_secret(CHARTS_URL, password="hunter2")
+
+
+@pytest.mark.slow
+@NEEDS_HELM
+@pytest.mark.parametrize(
+    ("repository", "secrets", "permitted", "vendored", "is_withheld"),
+    [
+        (CHARTS_URL, [PRIVATE], [], {}, True),
+        (CHARTS_URL, [repository_secret("https://charts.example.com", password="hunter2")], [CHARTS_URL], {}, True),
+        ("oci://ghcr.io/acme", [repository_secret("ghcr.io/acme", password="hunter2")], [], {}, True),
+        (CHARTS_URL, [PRIVATE], [CHARTS_URL], {}, False),
+        (CHARTS_URL, [repository_secret(CHARTS_URL)], [], {}, False),
+        (CHARTS_URL, [], [], {}, False),
+        (CHARTS_URL, [PRIVATE], [], packaged("cache", {}), False),
+    ],
+)
+def test_project_withholds_the_credentials_of_a_dependency(repository, secrets, permitted, vendored, is_withheld):
+    settings = [project("*", sourceRepos=[URL, *permitted]), *secrets]
+    dependency = {"name": "cache", "version": "1.0.0", "repository": repository}
+    files = {f"chart/{path}": content for path, content in vendored.items()}
+    files["chart/Chart.yaml"] = [{"apiVersion": "v2", "name": "api", "version": "1.0.0", "dependencies": [dependency]}]
+    write_checkout("base", root(*settings))
+    write_checkout("head", root(*settings, application({"path": "chart"})) | CHART | files)
+
+    assert ("sourceRepos" in render("--base ../base root")) is is_withheld
 
 
 @pytest.mark.slow

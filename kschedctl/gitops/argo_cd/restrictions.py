@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
-from kschedctl.gitops.argo_cd.source_repos import may_extend_projects, permits_repository
+from kschedctl.gitops.argo_cd.source_repos import credential_urls, may_extend_projects, permits_repository
 from kschedctl.gitops.argo_cd.sources import glob_matches
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import CLUSTER_SCOPED, Object, get, key_of, objects_in, short_name, strings_in
@@ -55,6 +55,7 @@ def _project_problems(checkout: Checkout, application: RenderedApplication) -> I
             message = f"AppProject {name} does not permit {subject} for Application {key_of(application.resource)[3]}"
             yield RenderError(message, SyncErrorCode.NOT_PERMITTED)
         yield from _forbidden_repositories(checkout, project, application)
+        yield from _withheld_credentials(checkout, project, application)
     elif name == "default":  # Argo CD creates it
         return
     elif checkout.previous and _find_project(checkout.previous, name):
@@ -72,6 +73,20 @@ def _forbidden_repositories(
         if url and not permits_repository(get(project, "spec.sourceRepos", []), url):
             message = f"spec.sourceRepos of AppProject {key_of(project)[3]} does not permit {url}"
             yield RenderError(message, None if may_extend_projects(checkout) else SyncErrorCode.NOT_PERMITTED)
+
+
+def _withheld_credentials(
+    checkout: Checkout, project: Object, application: RenderedApplication
+) -> Iterator[RenderError]:
+    """Follow GetPermittedRepos. Argo CD downloads a dependency from any URL, but only with permitted credentials."""
+    for url in application.dependency_urls:
+        secret_urls = credential_urls(checkout, url)
+        patterns = get(project, "spec.sourceRepos", [])
+        if secret_urls and not any(permits_repository(patterns, secret_url) for secret_url in secret_urls):
+            yield RenderError(
+                f"spec.sourceRepos of AppProject {key_of(project)[3]} does not permit {secret_urls[0]}, so Argo CD "
+                "downloads chart dependencies from there without credentials"
+            )
 
 
 def _find_project(checkout: Checkout, name: str) -> Object | None:

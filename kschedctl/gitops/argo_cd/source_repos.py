@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from kschedctl.gitops.checkout import Checkout
-from kschedctl.gitops.documents import strings_in
+from kschedctl.gitops.documents import data_of, get, strings_in
 
 _WILDCARDS: Final = {"**": ".*", "*": "[^/]*", "?": "[^/]"}
 _SECRET_TYPE: Final = "argocd.argoproj.io/secret-type"
+_CREDENTIAL_KEYS: Final = ("password", "tlsClientCertKey")
 
 
 def permits_repository(patterns: Iterable[str], url: str) -> bool:
@@ -23,6 +24,17 @@ def permits_repository(patterns: Iterable[str], url: str) -> bool:
             return False
         is_permitted |= is_denial or is_match
     return is_permitted
+
+
+def credential_urls(checkout: Checkout, url: str) -> list[str]:
+    """Return the `url` of each repository Secret that has credentials for a chart repository."""
+    urls = []
+    for secret in checkout.objects_of_kind("Secret"):
+        data = data_of(secret) if _SECRET_TYPE in get(secret, "metadata.labels", {}) else {}
+        prefix = data.get("url", "").removeprefix("oci://")
+        if prefix and url.removeprefix("oci://").startswith(prefix) and data.keys() & _CREDENTIAL_KEYS:
+            urls.append(data["url"])
+    return urls
 
 
 def may_extend_projects(checkout: Checkout) -> bool:

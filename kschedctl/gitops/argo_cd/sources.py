@@ -17,7 +17,7 @@ from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse, parse_file
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.fields import unsupported_fields, with_schema_spelling
-from kschedctl.gitops.helm import ChartRelease, template
+from kschedctl.gitops.helm import ChartRelease, dependency_downloads, template
 from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
 from kschedctl.gitops.repository_files import kustomization_in, read_text
 from kschedctl.products.gitops_fields import SPEC_FIELDS
@@ -86,6 +86,7 @@ class ApplicationSource:
             flags=flags,
             uses_dependency_build=True,
         )
+        self._application.dependency_urls += dependency_downloads(self._root, self._directory)
         return template(self._checkout.programs, release)
 
     def _with_overrides(self, source: Object) -> Object:
