@@ -29,6 +29,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "patches",
         "placement",
         "pool_replacements",
+        "quota_without_nodes",
         "right_sizing",
         "rollouts",
         "starts",

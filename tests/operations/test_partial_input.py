@@ -1,5 +1,8 @@
 """With one namespace of a cluster, records give the causes, and the unread rest gives neither a yes nor a no."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from kschedctl.causes.recorded_reason_kinds import REASON_KINDS
@@ -135,3 +138,37 @@ def test_question_about_nodes_names_the_permission(command):
     result = cli.ask_json(f"{command} -n shop", namespace_snapshot(RUNNING), exit_codes=cli.ANY_VERDICT)
     assert result.exit_code == 2
     assert "permission to list nodes" in result.stderr
+
+
+NO_SURGE = {"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}}
+ROLLOUTS = {
+    "the new pods exceed it": (700, NO_SURGE, "no"),
+    "the new pods fill it": (500, NO_SURGE, "unknown"),
+    "the last old pod exceeds it": (500, {}, "no"),
+    "the last old pod fills it": (450, {}, "unknown"),
+}
+
+
+def rollout_report(command, nodes, cpu, fields, others=()):
+    objects = [*(s.aged(obj, 60) for obj in app("web", "a1", "a1", "a1", cpu=150)), *others]
+    snapshot = namespace_snapshot([*objects, m.quota({"requests.cpu": "1500m"})], nodes)
+    Path("web.json").write_text(json.dumps(m.deployment("web", 3, m.pod_spec(cpu), **fields)))
+    return cli.ask_json(f"{command} web.json --no-fixes -n shop", snapshot, exit_codes=cli.ANY_VERDICT).report
+
+
+@pytest.mark.slow(keep=4)
+@pytest.mark.parametrize("command", ["simulate --strategic-patch", "simulate -f", "gate -f"])
+@pytest.mark.parametrize(("cpu", "fields", "verdict"), ROLLOUTS.values(), ids=ROLLOUTS)
+def test_quota_that_stops_a_rollout_partway_needs_no_nodes(command, cpu, fields, verdict):
+    report = rollout_report(command, [], cpu, fields)
+
+    assert report["verdict"] == verdict
+    assert [entry["workload"]["name"] for entry in report["blocked"]] == ["web"] * (verdict == "no")
+    assert rollout_report(command, [s.node("a1")], cpu, fields)["verdict"] == verdict
+
+
+@pytest.mark.parametrize(("restart_policy", "verdict"), [("Always", "no"), ("Never", "unknown")])
+def test_pod_that_may_finish_proves_no_lack_of_quota(restart_policy, verdict):
+    other = m.pod("other", m.pod_spec(100, nodeName="a1", restartPolicy=restart_policy))
+
+    assert rollout_report("simulate -f", [], 450, {}, [other])["verdict"] == verdict
