@@ -19,6 +19,7 @@ _NAME: Final = r"[\w.-]{1,253}"
 _MAX_INLINE: Final = 60
 _MAX_VIOLATIONS: Final = 180
 _INVALID_FIELD: Final = re.compile(r"(?:^|is invalid: )\[?((?:spec|metadata)\S*): (.*)", re.DOTALL)
+_CALL_PREFIX: Final = re.compile(r'^(?:failed to call webhook: )?(?:Post "?https://\S+: )?')
 _REQUEST_PREFIX: Final = re.compile(r'^(?:FailedCreate: )?(?:Error creating: )?(?:pods "[^"]*" is )?(?:forbidden: )?')
 
 
@@ -139,7 +140,7 @@ def _failed_webhook(match: re.Match[str], _namespace: str) -> Wording:
     backend = f"the pods behind Service {service[2]}/{service[1]}" if service else "the server behind that webhook"
     return Wording(
         f"the API server cannot reach webhook {match[1]}, which must admit each pod",
-        quotation("It failed calling the webhook", match[2].rpartition('": ')[2]),
+        quotation("It failed calling the webhook", _CALL_PREFIX.sub("", match[2])),
         f"Restore {backend}. The controller then retries by itself",
         (describe_command("Service", service[2], service[1]),) if service else (),
     )

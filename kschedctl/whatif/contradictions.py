@@ -16,7 +16,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
@@ -24,6 +26,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
@@ -48,7 +51,7 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import key_of, pod_template
 
 Scope = WorkloadKey
-"""An object, or the pseudo-kind `Image`, `Pool` or `Binding`. A class with a namespace covers only that namespace."""
+"""An object, or the pseudo-kind `Image`, `Pool`, `Binding` or `Webhook`. A class with a namespace covers only that."""
 
 _IMAGE_FAILURE: Final = re.compile(r"Image|Registry|Signature")
 _NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady")
@@ -60,6 +63,7 @@ _SERIES_REFRESH: Final = 1_800
 """client-go counts the repetitions of an Event in memory, and writes them only this often."""
 _MISSING_CLASS: Final = re.compile(r'storageclass\.storage\.k8s\.io "[^"]*" not found')
 _NODE_COUNT: Final = re.compile(r"0/(\d{1,9}) nodes are available")
+_UNREACHABLE_WEBHOOK: Final = re.compile(r'failed calling webhook "([^"]+)"')
 _BINDING_WEBHOOK: Final = re.compile(r'running Bind plugin .*?(?:failed calling|admission) webhook "([^"]+)"')
 
 
@@ -67,6 +71,18 @@ def binding_webhook(message: str) -> str:
     """Return the webhook that made a binding fail, according to the scheduler's message, or an empty string."""
     match = _BINDING_WEBHOOK.search(message)
     return match[1] if match else ""
+
+
+def _must_pass(pod: Pod, webhook_name: str, objects: ObjectStore) -> bool:
+    """Return whether the API server may send a pod's creation to a webhook."""
+    namespace = objects.find(Namespace, pod.namespace)
+    return any(
+        intercepts_pod_create(webhook) and may_select(webhook, pod.namespace, namespace, pod.metadata.labels)
+        for kind in WEBHOOK_CONFIGURATIONS
+        for configuration in objects.all(kind).values()
+        for webhook in configuration.webhooks
+        if webhook.name == webhook_name
+    )
 
 
 class Contradiction(Struct, frozen=True):
@@ -131,6 +147,10 @@ class Contradictions:
         """The nodes on which pods do not start."""
         return [scope.name for scope in self._by_scope if scope.kind == "Node"]
 
+    @cached_property
+    def _unreachable_webhooks(self) -> list[str]:
+        return [scope.name for scope in self._by_scope if scope.kind == "Webhook"]
+
     def within(self, scopes: Iterable[Scope]) -> Iterator[Contradiction]:
         """Yield the first contradiction of each stage in each scope."""
         for scope in scopes:
@@ -150,6 +170,9 @@ class Contradictions:
         namespace = pod.namespace
         yield workload
         yield from (Scope("Namespace", "", namespace), Scope("Binding", "", namespace))
+        for name in self._unreachable_webhooks:
+            if _must_pass(pod, name, session.cluster.objects):
+                yield Scope("Webhook", "", name)
         yield Scope("PriorityClass", namespace, pod.spec.priority_class_name)
         yield from (Scope("Image", namespace, container.image) for container in pod.spec.all_containers)
         for name in pvc_names(pod):
@@ -206,8 +229,9 @@ class Contradictions:
 
         scopes = [highest_owners(records, controller)[-1]]
         if "failed calling webhook" in refusal.message:
-            scope = Scope("Namespace", "", controller.namespace)
-            scopes += [] if self._has_recovered(scope, refusal.time) else [scope]
+            webhooks = (Scope("Webhook", "", name) for name in _UNREACHABLE_WEBHOOK.findall(refusal.message))
+            wider_scopes = (Scope("Namespace", "", controller.namespace), *webhooks)
+            scopes += [scope for scope in wider_scopes if not self._has_recovered(scope, refusal.time)]
         elif "insufficient quota to match these scopes" in refusal.message:
             class_name = pod_template(controller).spec.priority_class_name
             scopes += [Scope("PriorityClass", controller.namespace, class_name)] if class_name else []
@@ -262,6 +286,9 @@ class Contradictions:
         match scope.kind:
             case "Namespace":
                 return store.pods_in(name)
+            case "Webhook":
+                objects = self._present.cluster.objects
+                return (pod for pod in store.all(Pod) if _must_pass(pod, name, objects))
             case "Binding":
                 return (pod for pod in store.pods_in(name) if pod.spec.node_name)
             case "Node":  # a pod on the host's network starts without the CNI plugin, and so proves nothing

@@ -33,3 +33,16 @@ def test_message_that_is_cut_off_still_has_a_reason(message):
 
 def test_unknown_message_is_quoted():
     assert refusal_wording("unable to validate", "shop").evidence == ("It says: unable to validate.",)
+
+
+@pytest.mark.parametrize(
+    ("error", "quoted"),
+    [
+        ('Post "https://hook.system.svc:443/?timeout=5s": EOF', "EOF"),
+        (r'an error on the server ("Error: \"/apis/a\": not found") has prevented it', "an error on the server ("),
+    ],
+)
+def test_error_of_a_webhook_is_quoted_from_its_start(error, quoted):
+    wording = refusal_wording(f'failed calling webhook "a.example": failed to call webhook: {error}', "shop")
+
+    assert wording.evidence[0].startswith(f"It failed calling the webhook: {quoted}")

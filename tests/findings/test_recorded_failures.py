@@ -8,8 +8,10 @@ import yaml
 
 from commands import main
 from kschedctl.products.start_failures import start_failure_of
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.cases import patched
 from tests.support.input_files import write_list
 from tests.support.recorded_states import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded
 
@@ -244,3 +246,41 @@ def test_refusal_that_names_no_node_group_is_not_attributed_to_one(run_on):
         "simulate", objects, [m.deployment("large", 9, LARGE)], "--autoscale", "-o", "json", "--orders", "1"
     )
     assert recorded(out)[0]["reason"].endswith("shop/waiting")
+
+
+def namespaces_behind_webhook(**labels_of_other):
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    webhook = {"name": "guard.example.com", "rules": [rule], "namespaceSelector": {"matchLabels": {"guard": "on"}}}
+    labels = {m.NAMESPACE: {"guard": "on"}, "third": {"guard": "on"}, "free": {}, "other": labels_of_other}
+    return [
+        m.manifest("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "guard", webhooks=[webhook]),
+        *(patched(m.manifest("v1", "Namespace", name), metadata={"labels": own}) for name, own in labels.items()),
+    ]
+
+
+DENIED_BY_GUARD = 'admission webhook "guard.example.com" denied the request: set an owner'
+
+
+@pytest.mark.parametrize(
+    ("message", "guard", "later_pods_in", "verdict"),
+    [
+        (UNREACHABLE, "on", [], "unknown"),
+        (UNREACHABLE, "on", ["free"], "unknown"),
+        (UNREACHABLE, "on", ["third"], "yes"),
+        (UNREACHABLE, "off", [], "yes"),
+        (DENIED_BY_GUARD, "on", [], "yes"),
+    ],
+)
+def test_unreachable_webhook_concerns_every_namespace_that_it_selects(
+    in_tmp_path, message, guard, later_pods_in, verdict
+):
+    later_pods = [patched(s.pod("later", age=1), metadata={"namespace": name}) for name in later_pods_in]
+    cluster = [
+        s.node("a1"),
+        s.pod("earlier", age=600),
+        *namespaces_behind_webhook(guard=guard),
+        *s.deployment("api", failure=message),
+    ]
+    release = [patched(m.deployment("new", 1, m.pod_spec(10)), metadata={"namespace": "other"})]
+
+    assert cli.ask_json("gate --no-fixes", [*cluster, *later_pods], release).report["verdict"] == verdict

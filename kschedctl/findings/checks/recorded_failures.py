@@ -425,6 +425,7 @@ def _finding(
         "StorageClass": f"StorageClass {scope.name} currently fails to provision a volume",
         "PersistentVolumeClaim": f"PVC {scope.namespace}/{scope.name} currently fails to get a volume",
         "Namespace": f"the API server currently refuses pods in namespace {scope.name}",
+        "Webhook": f"the API server currently cannot call webhook {scope.name}, which must admit the new pods",
         "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
     }.get(scope.kind) or {
         Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
@@ -437,6 +438,12 @@ def _finding(
     failure = start_failure_of(record.reason, record.message)
     step = failure.next_step if failure else step
     commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []
+    if scope.kind in ("Namespace", "Webhook"):  # only a webhook that cannot be called has such a scope
+        from kschedctl.admission.refusal_wording import refusal_wording
+
+        wording = refusal_wording(record.message, record.subject.namespace)
+        step = wording.advice
+        commands = list(wording.commands)
     if commands and scope.kind == "Node":
         step = f"Check that pod's Events and the kubelet on {scope.name}. If the node is broken, repair or remove it"
     return check.finding(
