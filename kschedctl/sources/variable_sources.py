@@ -23,27 +23,26 @@ _POD_SPEC_PATHS: Final = (("spec", "template", "spec"), ("spec", "jobTemplate", 
 
 
 class Variable(NamedTuple):
-    """An entry of `env` in a document, with its path by position."""
+    """An entry of `env` in a document.
+
+    Attributes:
+        path: Its path, by position.
+        container: The name of its container.
+        name: Its name.
+        source: `value`, or the field of `valueFrom`. Empty if it has neither.
+        fields: The entry itself.
+    """
 
     path: FieldPath
     container: str
+    name: str
+    source: str
     fields: Mapping[str, Any]
-
-    @property
-    def name(self) -> str:
-        """Its name."""
-        return str(self.fields.get("name"))
 
     @property
     def digest(self) -> str:
         """What stands for it in a summary."""
         return path_digest((self.container, self.name))
-
-    @property
-    def source(self) -> str:
-        """`value`, or the field of `valueFrom`. Empty if it has neither."""
-        references = [str(name) for name, value in mapping_at(self.fields, "valueFrom").items() if value is not None]
-        return references[0] if references else LITERAL if self.fields.get(LITERAL) else ""
 
 
 def variables_of(document: Mapping[str, Any]) -> Iterator[Variable]:
@@ -53,7 +52,15 @@ def variables_of(document: Mapping[str, Any]) -> Iterator[Variable]:
             for index, container in _entries(mapping_at(document, *spec_path), list_name):
                 for position, fields in _entries(container, "env"):
                     path = (*spec_path, list_name, index, "env", position)
-                    yield Variable(path, str(container.get("name")), fields)
+                    yield Variable(path, str(container.get("name")), str(fields.get("name")), _source(fields), fields)
+
+
+def _source(fields: Mapping[str, Any]) -> str:
+    if isinstance(references := fields.get("valueFrom"), dict):
+        for name, reference in references.items():
+            if reference is not None:
+                return str(name)
+    return LITERAL if fields.get(LITERAL) else ""
 
 
 def _entries(parent: Mapping[str, Any], name: str) -> Iterator[tuple[int, Mapping[str, Any]]]:
