@@ -48,6 +48,11 @@ class QuotaShortage(Struct, frozen=True):
     requested: Quantity
 
     @property
+    def counts_controllers(self) -> bool:
+        """Whether the entry is an object count such as `count/replicasets.apps` or `count/jobs.batch`."""
+        return self.name.endswith((".apps", ".batch"))
+
+    @property
     def formatted_amounts(self) -> tuple[str, str, str]:
         """`hard_limit`, `used_amount` and `requested_amount`, formatted for display."""
         has_prefix = self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))

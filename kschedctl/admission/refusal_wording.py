@@ -10,6 +10,7 @@ from typing import Final
 
 from kschedctl.admission.limit_wording import limit_wording
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.units import format_quantity
@@ -56,6 +57,22 @@ def priority_quota_wording(class_name: str, namespace: str, evidence: tuple[str,
         f"Create a ResourceQuota whose scopeSelector names {class_name}, or use another PriorityClass",
         (f"printf %s {manifest} | kubectl create -n {shlex.quote(namespace)} -f -",),
     )
+
+
+def quota_shortage_text(quota_title: str, limit: QuotaShortage, pod_count: int = 1) -> str:
+    """Say which limit of a quota is too low. `limit.requested` is what `pod_count` new pods need together."""
+    hard, used, requested = limit.formatted_amounts
+    pods_need = "a new pod needs" if pod_count == 1 else f"{pod_count:,} new pods need"
+    if limit.hard.is_zero:
+        return f"{quota_title} allows no {limit.name}, and {pods_need} {requested}"
+    if limit.requested > limit.hard:
+        return f"{pods_need} {requested} {limit.name}, but {quota_title} allows {hard} in total"
+    if limit.used > limit.hard:
+        return f"{quota_title} caps {limit.name} at {hard}, but the namespace already uses {used}"
+    if limit.name in ("pods", "count/pods") and pod_count == 1:
+        return f"{quota_title} is full, with {used} of {hard} pods used"
+    needs = "it needs" if limit.counts_controllers else pods_need
+    return f"{quota_title} caps {limit.name} at {hard}, with {used} used, and {needs} {requested}"
 
 
 def overhead_evidence(quota_entry: str, spec: PodSpec) -> list[str]:

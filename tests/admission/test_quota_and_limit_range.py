@@ -196,7 +196,7 @@ def test_pod_that_fits_but_exceeds_quota_exits_1(run, verb):
         run(verb, *input_options([node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")], [pod("new", cpu="1")]))
     )
     assert code == 1
-    assert output.startswith("✗ default/new would exceed")
+    assert output.startswith("✗ default/new cannot be created")
     assert "ResourceQuota default/q" in output
     assert "1 of 1" in output
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REPLICA_SET_COUNT
 from kschedctl.admission.quota import QuotaShortage
-from kschedctl.admission.refusal_wording import overhead_evidence
+from kschedctl.admission.refusal_wording import overhead_evidence, quota_shortage_text
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.causes.base import BlockedWorkload, Remark
 from kschedctl.causes.refusals import recorded_shortages
@@ -187,7 +187,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
         return Wording(
-            self._shortage_text(headline_limit),
+            quota_shortage_text(self._quota_title, headline_limit),
             (*self.background, *asides, *other_limits),
             advice,
             asides=tuple(asides),
@@ -196,19 +196,6 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     def stated_changes(self) -> list[str]:
         """Return the path of `replicas` if the evidence mentions their growth, so that a report does not repeat it."""
         return ["/spec/replicas"] if self.states_growth else []
-
-    def _shortage_text(self, limit: QuotaShortage) -> str:
-        hard, used, requested = limit.formatted_amounts
-        if limit.hard.is_zero:
-            return f"{self._quota_title} allows no {limit.name}, and a new pod needs {requested}"
-        if limit.requested > limit.hard:
-            return f"a new pod needs {requested} {limit.name}, but {self._quota_title} allows {hard} in total"
-        if limit.used > limit.hard:
-            return f"{self._quota_title} caps {limit.name} at {hard}, but the namespace already uses {used}"
-        if limit.name in ("pods", "count/pods"):
-            return f"{self._quota_title} is full, with {used} of {hard} pods used"
-        subject = "it" if _counts_controllers(limit) else "a new pod"
-        return f"{self._quota_title} caps {limit.name} at {hard}, with {used} used, and {subject} needs {requested}"
 
     def _missing_fields_wording(self) -> Wording:
         """Explain that containers lack requests or limits that the quota counts. A higher quota would not help."""
@@ -275,12 +262,7 @@ def increase_advice(quota: str, needed: Mapping[str, str]) -> str:
 
 def for_pods(limit: QuotaShortage, pod_count: int) -> QuotaShortage:
     """Scale one pod's shortage to `pod_count` pods, unless the limit counts controllers, which the pods share."""
-    return limit if _counts_controllers(limit) else replace(limit, requested=multiply(limit.requested, pod_count))
-
-
-def _counts_controllers(limit: QuotaShortage) -> bool:
-    """Return whether a limit is an object count such as `count/replicasets.apps` or `count/jobs.batch`."""
-    return limit.name.endswith((".apps", ".batch"))
+    return limit if limit.counts_controllers else replace(limit, requested=multiply(limit.requested, pod_count))
 
 
 def _current_shortages(entry: BlockedWorkload, session: Session) -> tuple[QuotaShortage, ...]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.quota import (
     first_exceeded_entry,
@@ -88,21 +90,15 @@ def _rejection(
     shortfall = first_exceeded_entry(quota, used, total_usage(quota, charged_pods))
     if shortfall is None:
         return None
-    from kschedctl.admission.refusal_wording import overhead_evidence  # only a refusal needs it
+    from kschedctl.admission.refusal_wording import overhead_evidence, quota_shortage_text  # only a refusal needs them
 
-    pods_title = charged_pods[0].full_name
-    if len(charged_pods) > 1:
-        pods_title += f" and {len(charged_pods) - 1} more"
-    hard_limit_text, used_text, requested = shortfall.formatted_amounts
-    usage = f"With {used_text} of {hard_limit_text} used"
-    if shortfall.used > shortfall.hard:  # "3400m of 1" is hard to read
-        usage = f"With a quota of {hard_limit_text} and {used_text} in use"
-    return QUOTA_EXCEEDED.finding(
-        f"{pods_title} would exceed {shortfall.name} of ResourceQuota {quota.full_name}",
+    others = f" and {len(charged_pods) - 1} more" if charged_pods[1:] else ""
+    rejection = f"The API server would reject {charged_pods[0].full_name}{others}."
+    finding = QUOTA_EXCEEDED.finding(
+        quota_shortage_text(f"ResourceQuota {quota.full_name}", shortfall, len(charged_pods)),
         [workload_key(quota)],
-        evidence=[
-            f"{usage}, the API server would reject another {requested}.",
-            *overhead_evidence(shortfall.name, charged_pods[0].spec),
-        ],
+        evidence=[rejection, *overhead_evidence(shortfall.name, charged_pods[0].spec)],
+        follows_state=True,
         settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )
+    return replace(finding, asides=(rejection,))

@@ -104,7 +104,8 @@ def _additional_pod_state(status: WorkloadProgress, entry: Blocked) -> str:
         entry.stage or "", "would not start"
     )
     if present := ready_text(status):
-        return f"{present}, but one more {predicate}"
+        link = "and a new one" if status.ready < status.desired else "but one more"
+        return f"{present}, {link} {predicate}"
     return f"a new pod of {status.workload.kind} {short_name(status.workload)} {predicate}"
 
 
