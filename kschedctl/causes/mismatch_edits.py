@@ -366,9 +366,16 @@ class MismatchEdits(Struct, frozen=True):
         patches = self._patches_by_node(mismatch, owner, patch)
         yield Suspect(
             f"{text} on {nodes_text([node.name for node in patches])}",
-            evidence=tuple(replace(field, owner=node) for node in patches),
+            evidence=tuple(self._field_on_node(field, mismatch, node) for node in patches),
             changes=tuple(JsonPatch(f"Node/{node.name}", node_patch) for node, node_patch in patches.items()),
         )
+
+    def _field_on_node(self, field: SuspectField, mismatch: Mismatch, node: WorkloadKey) -> SuspectField:
+        """Return the same faulty field on another node. Under a misspelled label key, each node has its own value."""
+        similar_label = _label_with_similar_key(mismatch)
+        if similar_label is None:
+            return replace(field, owner=node)
+        return replace(field, owner=node, before=value_text(value_at(self.document(node), similar_label.path)))
 
     def _instruction_and_patch(self, mismatch: Mismatch, field: SuspectField, document: Any) -> tuple[str, _Patch]:
         """Return the words and the JSON Patch that give `field` the required value, or remove it if that is None."""

@@ -173,3 +173,19 @@ def test_toleration_does_not_show_that_a_pool_limit_has_changed(ask):
 
     assert "/spec/limits/cpu" in [setting["path"] for setting in report["blocked"][0]["cause"]["settings"]]
     assert changed(report) == []
+
+
+def test_each_node_with_a_misspelled_label_key_has_its_own_earlier_value(report_for):
+    zones = {"d1": "a", "d2": "b", "d3": "c"}
+    nodes = [s.node(name) for name in zones]
+    for node in nodes:
+        labels = node["metadata"]["labels"]
+        labels["pool"] = "search"
+        del labels[m.ZONE]
+        labels["topology.kubernetes.io/zne"] = zones[node["metadata"]["name"]]
+    cluster = [*nodes, *running(m.pod_spec(100, nodeSelector={"pool": "search"}, **m.zone_spread("web")), "d1")]
+
+    settings = report_for(drain(cluster), cluster)["blocked"][0]["cause"]["settings"]
+
+    earlier_zones = {setting["object"]["name"]: setting["before"] for setting in settings if setting["before"]}
+    assert earlier_zones == zones
