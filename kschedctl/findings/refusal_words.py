@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection, LimitBreach, RuleViolation
+from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence
@@ -17,6 +18,8 @@ from kschedctl.workloads import WorkloadKey
 
 _DENIED: Final = " denied request: "
 """In the API server's message, the policy precedes these words, and the message of its author follows them."""
+_NO_MESSAGE: Final = "failed expression: "
+"""The API server's message for a validation whose author has written none starts with these words."""
 _DEMANDS_KEY: Final = re.compile(r"""["'](?P<key>[\w./-]+)["'] in object\.metadata\.(?P<noun>label|annotation)s""")
 
 
@@ -72,8 +75,6 @@ class Refusal(NamedTuple):
     @property
     def origin(self) -> str:
         """The sentence that says whose rule it is, for a screen that does not quote the whole error."""
-        if self.first.rule == "admission-policy" and _denial_with_quotation(self):
-            return f"The rule is in {self.first.message.partition(_DENIED)[0]}."
         return as_sentence(self.first.origin) if self.first.is_immutable and self.first.origin else ""
 
     def words(self) -> Wording:
@@ -137,7 +138,8 @@ def _missing_class(refusal: Refusal) -> Wording:
 
 
 def _missing_account(refusal: Refusal) -> Wording:
-    return Wording(refusal.errors)
+    is_absent = refusal.first.is_certain and refusal.errors == ABSENT.format(refusal.culprit.in_words)
+    return Wording(uses_missing(refusal.subjects, refusal.culprit) if is_absent else refusal.errors)
 
 
 def _pod_security(refusal: Refusal) -> Wording:
@@ -197,15 +199,21 @@ def _denial(refusal: Refusal) -> str:
     return f"admission policy {refusal.culprit.name} {verb} {refusal.target}"
 
 
+def _authors_message(refusal: Refusal) -> str:
+    """Return the message that a policy's author has written for the failed validation, or an empty string."""
+    message = refusal.first.message.partition(_DENIED)[2]
+    return "" if message.startswith(_NO_MESSAGE) else message
+
+
 def _denial_with_quotation(refusal: Refusal) -> str:
     """Quote the policy's author. Return an empty string if there is no message, or it is too long for a headline."""
-    reason = refusal.first.message.partition(_DENIED)[2]
+    reason = _authors_message(refusal)
     clause = f'{_denial(refusal)} with "{reason}"'
     return clause if reason and len(clause) <= MAX_CLAUSE else ""
 
 
 def _policy(refusal: Refusal) -> Wording:
-    reason = refusal.first.message.partition(_DENIED)[2]
+    reason = _authors_message(refusal)
     expression = refusal.first.expression
     is_quotable = refusal.part in ("", "Pod") and 0 < len(expression) <= MAX_CLAUSE and expression not in reason
     place = "pod template" if refusal.part else "manifest"
@@ -222,7 +230,8 @@ def _policy(refusal: Refusal) -> Wording:
         advice += f". The policy's params are in {WorkloadKey(*parameters).in_words}"
     evidence = (as_sentence(refusal.errors),)
     quoting = _denial_with_quotation(refusal)
-    is_repeated = bool(quoting) and len(refusal.violations) == 1
+    # The API server's own words add nothing if the headline has the message, or the advice has the expression.
+    is_repeated = len(refusal.violations) == 1 and bool(quoting or (is_quotable and not reason))
     return Wording(quoting or _denial(refusal), evidence, advice, asides=evidence if is_repeated else ())
 
 
