@@ -271,7 +271,10 @@ def _truncate_names(texts: Sequence[str], width: int, display: DisplayOptions) -
     """Truncate names, keeping the chosen row's asterisk."""
     highlight_marks = [" *" if text.endswith(" *") else "" for text in texts]
     names = [text.removesuffix(" *") for text in texts]
-    short_name_by_name = short_names(set(names), width - max(map(len, highlight_marks), default=0), display)
+    # If any name must be truncated, all get one width, so that a name has the same form with and without the mark.
+    is_wide_enough = all(len(text) <= width for text in texts)
+    name_width = width if is_wide_enough else width - max(map(len, highlight_marks), default=0)
+    short_name_by_name = short_names(set(names), name_width, display)
     return [short_name_by_name[name] + mark for name, mark in zip(names, highlight_marks, strict=True)]
 
 
