@@ -105,10 +105,11 @@ def _blocks(report: Drain) -> Iterator[Block]:
 
 
 def _waves_table(eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
-    """Tabulate evictions by wave and workload."""
+    """Tabulate evictions by workload, and by wave if some pods have to wait for others."""
     has_pdb_delays = any(eviction_group.delaying_pdbs for eviction_group in eviction_groups)
+    has_waves = len({group.wave for group in eviction_groups if group.wave}) > 1
     table = TableBuilder(eviction_groups)
-    table.add(Column("wave", CellKind.NUMBER, merge_repeats=True), lambda group: group.wave or "-")
+    table.add(Column("wave", CellKind.NUMBER, merge_repeats=True), lambda group: group.wave or "-", when=has_waves)
     table.add(Column("workload", CellKind.NAME_CUT), lambda group: group.workload)
     table.add(Column("pods", CellKind.NUMBER), lambda group: group.pods)
     table.add(Column("from", CellKind.NAMES, is_detail=True), lambda group: NodeNames(group.origins))
@@ -116,7 +117,6 @@ def _waves_table(eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
     table.add(
         Column("delayed by PDB", CellKind.NAME_CUT), lambda group: ", ".join(group.delaying_pdbs), when=has_pdb_delays
     )
-    has_waves = any(group.wave for group in eviction_groups)
     notes = ["A wave is a group of pods that are evicted at the same time."] if has_waves else []
     return Table(table.columns, table.rows, row_noun="row", limits=_ROW_LIMITS, notes=notes)
 

@@ -102,7 +102,7 @@ def _state(report: Drain, entry: Blocked) -> str:
     # A new workload may be blocked with or without the drain.
     displaced = {*(pod.workload for pod in report.pods), *(victim.workload for victim in report.evictions)}
     if entry.workload in map(named_workload, displaced) and (outcome := sentences.workload_outcome(entry)):
-        return f"Draining {nodes_phrase(report.nodes)} {outcome}"
+        return f"draining {nodes_phrase(report.nodes)} {outcome}"
     return predicted_state(entry)
 
 
