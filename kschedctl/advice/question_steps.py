@@ -134,7 +134,7 @@ def autoscale_step(outcome: ScaleUpOutcome) -> ChangeStep:
     step = ChangeStep(
         FixKind.AUTOSCALE, f"Let {autoscalers} add nodes", changes=(CountNewNodes(),), subject="autoscale"
     )
-    note = "Some of its settings are not simulated. Pass --autoscale to count the nodes."
+    note = "Some of its settings are not simulated. To count those nodes, run this again with --autoscale."
     return replace(step, risk=Risk.TRADE_OFF, consequence=note) if outcome.scale_up.unmodeled else step
 
 

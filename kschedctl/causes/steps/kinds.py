@@ -92,7 +92,7 @@ class FixKind(StrEnum):
         "autoscale",
         0.5,
         Risk.SAFE,
-        "It does so by itself, so just run this again with --autoscale.",
+        "That needs no change. To count those nodes, run this again with --autoscale.",
     )
     REVERT = ("revert", 0.6, Risk.TRADE_OFF, "")
     SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")

@@ -40,6 +40,8 @@ def with_diagnostic(
     else:
         headline, diagnostic = _yes(subject, answer, doubts, notes)
     warnings = [*diagnostic.warnings, *subject.warnings]
+    if subject.uncounted_nodes and not diagnostic.awaits_nodes:
+        warnings.append(f"The pending pods fit once {subject.uncounted_nodes}.")
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
         warnings.append(subject.autoscale_hint)
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)

@@ -49,6 +49,11 @@ class StatedCause(Struct, frozen=True):
     alternative: str = ""
 
     @property
+    def is_about_scheduling(self) -> bool:
+        """Whether it keeps pods from getting a node, and does not stop them at another stage."""
+        return bool(self.entries) and all(entry.stage == "schedule" and not entry.root for entry in self.entries)
+
+    @property
     def workloads(self) -> set[NamedObject]:
         """The blocked workloads, and the one that they wait for."""
         roots = {entry.root.workload for entry in self.entries if entry.root}

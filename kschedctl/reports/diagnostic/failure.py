@@ -7,8 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.suspect import WITNESSES
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.phrases import as_clause, lower_first
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
@@ -28,6 +27,10 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
     statement = first.statement
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
+    awaits_nodes = bool(subject.uncounted_nodes) and first.is_about_scheduling
+    if awaits_nodes:
+        # The verdict is no, but the headline must not alarm someone whose cluster resolves this by itself.
+        headline = f"until {subject.uncounted_nodes}, {as_clause(headline)}"
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = _history(first, fixes, answer.caveats)
@@ -41,6 +44,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
             *(("context", sentence) for sentence in first.asides),
             *setting_rows(answer.blocked),
         ],
+        awaits_nodes=awaits_nodes,
     )
 
 
@@ -59,8 +63,6 @@ def _history(cause: StatedCause, fixes: Sequence[FixReport], caveats: Sequence[C
             return []
         if is_corrected and changed.source in BEFORE_RELEASE and changed.before == "":
             return []  # the edit shows the added field
-        if owner and changed.path and changed.source == WITNESSES and is_corrected:
-            return [f"{owner.kind} {owner.name} has changed since the running pods were scheduled."]
     return change_sentences(cause.entries, caveats)
 
 

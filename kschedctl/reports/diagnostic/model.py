@@ -98,6 +98,7 @@ class Diagnostic(Struct, frozen=True):
         notes: What cannot change the verdict, but may need action.
         details: Labeled rows for `-o wide`, such as settings and the notes that need no action.
         lists_all_steps: Whether the user has asked for every alternative in full.
+        awaits_nodes: Whether the headline says that the failure lasts only until an autoscaler adds nodes.
     """
 
     evidence: Sequence[str] = ()
@@ -109,3 +110,4 @@ class Diagnostic(Struct, frozen=True):
     notes: Sequence[Statement] = ()
     details: Sequence[tuple[str, str]] = ()
     lists_all_steps: bool = False
+    awaits_nodes: bool = False

@@ -58,6 +58,8 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         short_result: Replaces `result` with `-q`, if it is set.
         evidence: Whole sentences about the result. They follow those of the cause.
         warnings: Whole sentences that the reader must know before acting, such as a lost pod or safety margin.
+        uncounted_nodes: A clause such as `Karpenter adds 2 nodes`, if the pending pods fit on those nodes but the
+            verdict does not count them.
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
         minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
@@ -74,6 +76,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     short_result: str = ""
     evidence: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    uncounted_nodes: str = ""
     autoscale_hint: str = ""
     is_qualified: bool = False
     minor_doubts: Sequence[str] = ()

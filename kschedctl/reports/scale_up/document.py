@@ -23,7 +23,7 @@ def with_new_nodes_subject(subject: ScreenSubject, cluster: ClusterSummary) -> S
     if not report.counted:
         return replace(
             subject,
-            warnings=[*subject.warnings, sentences.uncounted_nodes(report)],
+            uncounted_nodes=sentences.adds_nodes(report, is_condition=True),
             autoscale_hint="New nodes count only with --autoscale.",
         )
     clause = sentences.adds_nodes(report)

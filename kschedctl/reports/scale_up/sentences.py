@@ -14,12 +14,12 @@ from kschedctl.reports.prices import format_price
 _MAX_LINES: Final = 6
 
 
-def adds_nodes(report: ScaleUpReport) -> str:
-    """Return a clause such as `Karpenter adds 2 nodes`."""
+def adds_nodes(report: ScaleUpReport, *, is_condition: bool = False) -> str:
+    """Return a clause such as `Karpenter adds 2 nodes`. A condition follows "until" or "once", and has no "would"."""
     autoscalers = {group.autoscaler for group in report.new_nodes}
     autoscaler = min(autoscalers) if len(autoscalers) == 1 else "autoscaling"
     nodes = "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
-    return f"{autoscaler} {'adds' if report.counted else 'would add'} {nodes}"
+    return f"{autoscaler} {'adds' if report.counted or is_condition else 'would add'} {nodes}"
 
 
 def assumed_launch(report: ScaleUpReport) -> str:
@@ -27,12 +27,6 @@ def assumed_launch(report: ScaleUpReport) -> str:
     nodes = format_names(list(_node_lines(report.new_nodes)), 2)
     price = "" if report.cost_per_hour is None else f", for {format_price(report.cost_per_hour)} per hour"
     return f"This assumes that the cloud has the quota and capacity to launch {nodes}{price}."
-
-
-def uncounted_nodes(report: ScaleUpReport) -> str:
-    """Say that the answer would be yes with the nodes that an autoscaler adds."""
-    clause = adds_nodes(report)
-    return f"{clause[0].upper()}{clause[1:]}, which is enough."
 
 
 def unlikely_nodes(report: ScaleUpReport) -> str:
