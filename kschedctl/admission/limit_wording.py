@@ -95,9 +95,9 @@ def _broken_ratio(error: re.Match[str], breach: LimitBreach | None, namespace: s
         actual = f"{subject} lacks a {resource} request or limit"
     elif breach and breach.default_limit:
         limit = f"the default {resource} limit of {breach.default_limit}"
-        actual = f"{limit} is {float(error['amount']):g} times its request"
+        actual = f"{limit} is {round(float(error['amount']), 2):g} times its request"
     else:
-        actual = f"the {resource} limit is {float(error['amount']):g} times its request"
+        actual = f"the {resource} limit is {round(float(error['amount']), 2):g} times its request"
     return Wording(
         f"{actual}, but {_limit_range_title(breach, namespace)} allows a ratio of {allowed}",
         (f"The API server applies that maxLimitRequestRatio to {subject}.",),

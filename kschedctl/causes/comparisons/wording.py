@@ -77,10 +77,9 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     filter_cause = cause.main.cause
     hint = wording.device_hint() if filter_cause.code == CauseCode.DEVICES else ""
-    pool_exists = is_about_pool and mismatch.has is not None and bool(mismatch.has.path)
     remark = Remark(
         "Comparison",
-        "New nodes of that NodePool would not suit the pod" if pool_exists else "",
+        "",
         hint,
         commands=_device_commands(mismatch) if hint else (),
         reason=headline,
@@ -171,6 +170,8 @@ class _MismatchWording:
             size = self._value(has)
             amount = f"a {_field_name(has)} of only {size}" if size else f"no {_field_name(has)}"
             return f"{_subject(needs)} requests {wanted}, but {holder} reports {amount}"
+        if has.object.kind == "StorageClass" and has.path == "/provisioner":
+            return f"{_subject(needs)} has no free PV to bind to, and {holder} does not provision volumes"
         if needs.path == "/spec/nodeName":
             return f"{_subject(needs)} has nodeName {wanted}, but the node is named {has.object.name}"
         demand = (

@@ -357,8 +357,8 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
             "SeparateMatches",
             "",
             "Keep one podAffinity term and make the others preferred, or give one pod the labels of all terms",
-            reason=f"one single pod must match all {len(terms)} terms of its pod affinity, "
-            "but different pods match them",
+            reason=f"its pod affinity needs one pod that matches its {len(terms)} terms together, "
+            "but only different pods match them",
             covers_symptom=True,
         )
 

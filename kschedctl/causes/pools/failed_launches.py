@@ -16,9 +16,11 @@ from typing import Final
 from kschedctl.autoscaling.results import AutoscalerName, DeadZoneLaunch, NoScaleUpCode, pool_title
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.cluster_autoscaler import STATUS_CONFIG_MAP
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -114,6 +116,14 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
             f"{task} with the cloud provider. If capacity has run out, add a node group with another instance type "
             "or zone. Cluster Autoscaler retries by itself"
         )
+
+    def hint_commands(self) -> list[str]:
+        """Show the failed scale-ups, unless the evidence quotes the error already."""
+        if self.error:
+            return []
+        # Cluster Autoscaler records them on its status ConfigMap, whose namespace varies.
+        selector = f"involvedObject.name={STATUS_CONFIG_MAP},type=Warning"
+        return [kubectl_command("get", "events", "-A", f"--field-selector={selector}")]
 
 
 def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:

@@ -105,7 +105,8 @@ def selection_text(report: Explanation) -> str:
     if report.ties is not None and len(report.ties.nodes) == node_count == 2:
         return f"{fitting} and have the same score, so kube-scheduler may pick either"
     if report.ties is not None:
-        return f"{fitting}, and kube-scheduler may pick any of the {len(report.ties.nodes):,} with the best score"
+        choice = "either of the two" if len(report.ties.nodes) == 2 else f"any of the {len(report.ties.nodes):,}"
+        return f"{fitting}, and kube-scheduler may pick {choice} with the best score"
     if report.comparison is None or not report.comparison.gaps:
         return fitting
     gap = report.comparison.gaps[0]

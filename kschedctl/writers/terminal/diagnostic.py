@@ -95,7 +95,7 @@ def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
     ]
     while shown[2:] and _row_count(shown, width) > _OUTLINE_ROWS:
         shown.pop()
-    omitted = "the whole change" if len(step.actions) == 1 else f"all {len(step.actions)} changes in full"
+    omitted = "the whole change" if len(step.actions) == 1 else f"the {len(step.actions)} changes in full"
     if not wide_command:
         return [*shown, Paragraph(f"To print {omitted}, add -o wide.")]
     return [*shown, Paragraph(f"To print {omitted}:", commands=[wide_command])]
