@@ -24,10 +24,9 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.growth.placeholders import harmed_workloads
 from kschedctl.whatif.growth.pools import MeasuredPool
-from kschedctl.whatif.orders import is_worth_repeating
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEvent
-from kschedctl.whatif.risks.rivalry import have_no_rivals
+from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 
 _MAX_NODES: Final = 30
 _NODES_OF_LARGE_POOL: Final = 10
@@ -129,7 +128,7 @@ class PoolLosses:
                 sorted(blocked.values(), key=lambda entry: not _lacks_capacity(entry)),
                 api_state.scale_up.nodes,
                 is_judged=len(blocked) == len(keys),
-                is_tight=is_worth_repeating(result, passes=True) and not have_no_rivals(result),
+                is_tight=may_differ_in_other_orders(result),
                 doubts=ranked_doubts(diagnoser.caveats),
             )
 

@@ -15,12 +15,12 @@ class EventOrder:
     decide alike.
 
     Attributes:
-        was_read: Whether anything has read the seed. If nothing has, every seed would have led to the same result.
+        read_count: How often the seed has been read. What reads it not once would go the same way with every seed.
     """
 
     def __init__(self, seed: int = 0) -> None:
         self._seed = seed
-        self.was_read = False
+        self.read_count = 0
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, EventOrder) and self._seed == other._seed
@@ -35,9 +35,14 @@ class EventOrder:
         return EventOrder, (self.seed,)  # counts as a read, because the copy's reads are not seen here
 
     @property
+    def was_read(self) -> bool:
+        """Whether anything has read the seed."""
+        return self.read_count > 0
+
+    @property
     def seed(self) -> int:
         """0 keeps everything in the order of the input."""
-        self.was_read = True
+        self.read_count += 1
         return self._seed
 
     def rank(self, *names: object) -> int:

@@ -30,6 +30,7 @@ from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.scheduler.framework.scoring import run_score_plugins
 from kschedctl.scheduler.plugins import affinity_counts, spread_counts
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.scheduler.plugins.resource_fast_path import ResourceTable
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.scheduler.volumes.claims import claim_uses
@@ -100,10 +101,14 @@ class SpareNodes:
 
     Args:
         simulator: A settled cluster, which must not change while this object is in use.
+        needs_slack: Leave the tight trials to the simulation, even if they are certain to pass.
     """
 
-    def __init__(self, simulator: Simulator) -> None:
+    def __init__(self, simulator: Simulator, *, needs_slack: bool = True) -> None:
         self._simulator = simulator
+        # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
+        self._margin = ENOUGH_SLACK if needs_slack else 1
+        self._most_nodes_by_class: dict[int, int] = {}
         self._replacements: dict[Hashable, _Replacement] = {}
         self._profiles_that_score: set[str] = set()
         self._displaced: dict[tuple[str, ...], list[tuple[Pod, _Replacement]] | None] = {}
@@ -232,8 +237,7 @@ class SpareNodes:
     def _needed_nodes(self, lost_nodes: int) -> int | None:
         """Return how many feasible nodes a pod needs if it can lose that many. None if no number is enough."""
         cluster = self._simulator.session.cluster
-        # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
-        lost_nodes += ENOUGH_SLACK
+        lost_nodes += self._margin
         if lost_nodes >= cluster.present.count or (pending_priorities := self._pending_priorities) is None:
             return None
         may_preempt = pending_priorities and cluster.pods.classes.has_priority_below(max(pending_priorities))
@@ -246,13 +250,14 @@ class SpareNodes:
         nodes = {pod.spec.node_name for pod in pods}
         pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
         records = map(cluster.pods.records.__getitem__, pod_ids)
-        class_by_pod = {(record.namespace, record.name): record.pod_class.index for record in records}
+        record_by_pod = {(record.namespace, record.name): record for record in records}
         if not all(
-            pod_key(pod) in class_by_pod and (self._is_independent(pod) or self._is_settled_replica(pod))
-            for pod in pods
+            (record := record_by_pod.get(pod_key(pod))) and self._most_nodes(record) >= lost_nodes for pod in pods
         ):
             return None
-        kinds = [(class_by_pod[pod_key(pod)], *pod.metadata.annotations.items()) for pod in pods]
+        if not all(self._is_independent(pod) or self._is_settled_replica(pod) for pod in pods):
+            return None
+        kinds = [(record_by_pod[pod_key(pod)].pod_class.index, *pod.metadata.annotations.items()) for pod in pods]
         if any(self._replacements[kind].feasible_nodes < lost_nodes for kind in kinds if kind in self._replacements):
             return None
         unknown = {kind: pod for kind, pod in zip(kinds, pods, strict=True) if kind not in self._replacements}
@@ -263,6 +268,20 @@ class SpareNodes:
         if any(replacement.feasible_nodes < lost_nodes for replacement in replacements):
             return None
         return list(zip(pods, replacements, strict=True))
+
+    def _most_nodes(self, pod: PodRecord) -> int:
+        """Count the nodes that a running pod selects and that have its requests free.
+
+        Learning about its replacement costs about as much as the trial, so it is not tried if these are too few.
+        """
+        index = pod.pod_class.index
+        if index not in self._most_nodes_by_class:
+            cluster = self._simulator.session.cluster
+            requests = cluster.pods.classes.requests[index]
+            free = (cluster.nodes.allocatable - cluster.usage.requested).clip(0)
+            is_usable = (free >= requests).all(axis=1) & required_node_mask(pod.pod.spec, cluster)
+            self._most_nodes_by_class[index] = int(np.count_nonzero(is_usable & cluster.present.mask))
+        return self._most_nodes_by_class[index]
 
     def _is_independent(self, pod: Pod) -> bool:
         """Return whether a pod is replaced at once, whatever happens to other pods."""

@@ -234,7 +234,7 @@ class FailureTolerance(Struct, frozen=True):
         if workers.forks and not simulator.session.is_self_contained:
             workers = Workers(workers.jobs or 1, folder=workers.folder)
         failures = list(combinations(sorted(nodes_by_domain), simultaneous_failures))
-        spare_nodes = SpareNodes(simulator)
+        spare_nodes = SpareNodes(simulator, needs_slack=on_survived is not None)
         # Proofs share what they learn about each workload, so each process would repeat that work.
         for failed in () if workers.is_this_process else failures:
             spare_nodes.covers_failure(tuple(node for domain in failed for node in nodes_by_domain[domain]))

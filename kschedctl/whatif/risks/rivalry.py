@@ -12,7 +12,18 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.controllers.kueue import admission_of
+from kschedctl.whatif.orders import is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult
+
+
+def may_differ_in_other_orders(result: SimulationResult, earlier_reads: int = 0) -> bool:
+    """Return whether a trial is worth repeating with another `EventOrder`, but the same choices among tied nodes.
+
+    `earlier_reads` is the `read_count` of its order when it began. A trial in which nothing raced, such as the rollout
+    of a StatefulSet, would be repeated step by step.
+    """
+    has_races = result.api_state.order.read_count > earlier_reads
+    return has_races and is_worth_repeating(result, passes=True) and not have_no_rivals(result)
 
 
 def have_no_rivals(result: SimulationResult) -> bool:

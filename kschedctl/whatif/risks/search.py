@@ -27,7 +27,7 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import ENOUGH_SLACK, is_worth_repeating
+from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.whatif.risks.disruption import (
     Disruption,
     FailureUnit,
@@ -39,7 +39,7 @@ from kschedctl.whatif.risks.disruption import (
 )
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUps
-from kschedctl.whatif.risks.rivalry import have_no_rivals
+from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Workload, WorkloadKey
@@ -346,10 +346,11 @@ class RiskSearch(Generic[T]):
         with self._simulator.fork() as fork:
             if can_repeat := self._orders != 1 and bool(self._orders or self._spare_cycles > 0):
                 fork.measure_slack().skips_hopeless_pods = True
+            earlier_reads = fork.api_state.order.read_count
             result = self._simulate(disruption, fork)
             runs = [self._impacts_of(disruption, result)]
             is_small = self._orders or len(result.tasks) <= _MAX_REPEATED_PODS
-            if not (can_repeat and is_small and is_worth_repeating(result, passes=True)) or have_no_rivals(result):
+            if not (can_repeat and is_small and may_differ_in_other_orders(result, earlier_reads)):
                 return runs[0]
         self._require_main_process()
         for seed in range(1, self._orders or _ORDERS):
