@@ -68,8 +68,8 @@ from kschedctl.whatif.node_planning.safe_shrink import (
 )
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.disruption import FailureUnit
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
-from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.new_risks import PresentLosses, gathered_on_one_node
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationSpec, simulate, start_simulator
 
@@ -87,7 +87,8 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         fail_mode: What happens to the nodes that fail.
         is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
         survive_as_today: Require that no node loss does more harm than today.
-        allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer.
+        allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer. Report neither if
+            the documents show a safe plan instead.
     """
 
     catalogue: str | None = None
@@ -137,9 +138,8 @@ def _shrink(
     observer: Observer = SILENT,
 ) -> Consolidation:
     planner = _ShrinkPlanner(prepared, question, type_file, ignored_autoscaling, observer)
-    minimum = _search(prepared, planner.requirements, observer)
-    report = planner.report(minimum)
-    safe_plan = planner.safe_report(minimum, report)
+    report = planner.report(planner.minimum)
+    safe_plan = planner.safe_report(report)
     if safe_plan is None:
         return report
     return safe_plan if question.survive_as_today else replace(report, safe_plan=safe_plan)
@@ -187,18 +187,40 @@ class _ShrinkPlanner:
             today = simulate(prepared.cluster.session, prepared.scheduling, spec).simulator
             self.requirements = without_failing_pools(self.requirements, today)
 
-    def safe_report(self, minimum: _FoundRemovals, report: Consolidation) -> Consolidation | None:
-        """Return the plan that keeps today's safety, given the bare `minimum` and its `report`."""
+    @cached_property
+    def minimum(self) -> _FoundRemovals:
+        """The bare minimum."""
+        return _search(self._prepared, self.requirements, self._observer)
+
+    @cached_property
+    def _present_losses(self) -> PresentLosses:
+        return PresentLosses(self.minimum.today, self._question.fail_mode)
+
+    @cached_property
+    def _tolerance_to_keep(self) -> FailureTolerance | None:
+        """What a safe plan must survive, or None if no such plan is sought."""
+        minimum = self.minimum
         is_wanted = self._question.survive_as_today or not is_too_large(minimum.today)
-        if self.requirements.survival.is_required or report.verdict == "no" or not is_wanted:
+        if self.requirements.survival.is_required or not is_wanted:
             return None
         pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
         nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
-        tolerance = present_tolerance(minimum.today, self._question.fail_mode)
-        if not protects_pods(tolerance, minimum.today, nodes):
+        tolerance = present_tolerance(self._present_losses)
+        return tolerance if protects_pods(tolerance, minimum.today, nodes) else None
+
+    @cached_property
+    def _lost_failure(self) -> FatalFailure | None:
+        """A node loss that does more harm with the bare minimum than today."""
+        tolerance = self._tolerance_to_keep
+        return tolerance and lost_failure(self.minimum.result, tolerance, self._prepared.scheduling)
+
+    def safe_report(self, report: Consolidation) -> Consolidation | None:
+        """Return the plan that keeps today's safety, given the `report` of the bare minimum."""
+        if report.verdict == "no" or (tolerance := self._tolerance_to_keep) is None:
             return None
+        minimum = self.minimum
         safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
-        failure = lost_failure(minimum.result, tolerance, self._prepared.scheduling)
+        failure = self._lost_failure
         if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
             return replace(report, safety=safety)
         requirements = safe_requirements(self.requirements, tolerance, minimum.result)
@@ -234,14 +256,14 @@ class _ShrinkPlanner:
             from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
 
             report = with_right_sizing(report, found.right_sized, prepared)
-        elif found.requirements is self.requirements and question.allows_estimates:
+        elif found is self.minimum and not question.allows_estimates:
+            report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))
+        elif found is self.minimum and not self._lost_failure:
             one_order = replace(prepared.scheduling, orders=1)
             report = replace(report, drainable_estimate=_removable_if_unprotected(prepared, found, one_order))
-        elif found.requirements is self.requirements:
-            report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))
         report = replace(
             report,
-            no_longer_survives=list(_lost_tolerances(result, found.today, question.fail_mode)),
+            no_longer_survives=list(_lost_tolerances(result, self._present_losses)),
             failures_compared=not is_too_large(result.simulation),
             on_one_node=_workloads_on_one_node(result),
             safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
@@ -382,13 +404,13 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     return list(map(str, sorted(gathered, key=lambda key: -len(after.descendant_pods(key)))))
 
 
-def _lost_tolerances(result: ConsolidationResult, today: Simulator, mode: FailMode) -> Iterator[LostTolerance]:
+def _lost_tolerances(result: ConsolidationResult, present: PresentLosses) -> Iterator[LostTolerance]:
     """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
     if not result.removals or is_too_large(result.simulation):
         return
     after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
     for unit in (FailureUnit.ZONES, FailureUnit.NODES):
-        losses_by_workload = worsened_losses(today, after, unit, mode)
+        losses_by_workload = present.worsened_in(after, unit)
         workloads = set(map(str, losses_by_workload))
         counts = Counter[str]()
         for losses in losses_by_workload.values():

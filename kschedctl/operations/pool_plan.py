@@ -57,7 +57,7 @@ from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
 from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
-from kschedctl.whatif.risks.new_risks import gathered_on_one_node, worsened_losses
+from kschedctl.whatif.risks.new_risks import PresentLosses, gathered_on_one_node
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -116,6 +116,7 @@ class _PoolPlanner:
         self._options = PoolOptions(session, prepared.scheduling, spec, _request_among(changes), lacks_pods=lacks_pods)
         self._is_searched = self._options.request.count is None
         pools = [change.pool for change in changes if isinstance(change, ReplacePool)]
+        self._present_losses = PresentLosses(self._options.before, requirements.survival.mode)
         today = self._options.before.api_state
         self._changed_nodes = [node.name for pool in pools for node in pool_members(today, pool)]
 
@@ -130,7 +131,7 @@ class _PoolPlanner:
         is_open = self._is_searched and not is_too_large(today)
         if survival.is_required or not (is_open or self._requirements.survive_as_today):
             return None
-        tolerance = present_tolerance(today, survival.mode)
+        tolerance = present_tolerance(self._present_losses)
         has_min_size = self._options.lacks_pods or (self._options.has_all_workers and len(self._options.members) > 1)
         return tolerance if has_min_size or protects_pods(tolerance, today, self._changed_nodes) else None
 
@@ -189,9 +190,10 @@ class _PoolPlanner:
         report = _report(self._prepared, planned, check, asked, requirements.headroom)
         move = next(move for move in planned.api_state.pool_moves if move.pool == best.change.pool)
         options = [compared_option(result, search) for result in results]
+        lost_margins = _lost_margins(check.replacement, search.survival, self._present_losses)
         pool = replace(
             _pool_report(search, options, move, planned, is_searched=self._is_searched),
-            gives_up=[] if check.is_swap else list(_lost_margins(check.replacement, search.survival)),
+            gives_up=[] if check.is_swap else list(lost_margins),
             undecided=not report.possible and (best.fits or check.replacement.fits_only_if_larger),
         )
         price = _new_node_price(search, best, move)
@@ -344,7 +346,7 @@ def _control_plane_peers(options: PoolOptions) -> Iterator[str]:
             yield node.name
 
 
-def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[str]:
+def _lost_margins(check: ReplacementCheck, survival: FailureTolerance, present: PresentLosses) -> Iterator[str]:
     if check.move_problem is not None:
         return
     if is_too_large(check.result):
@@ -353,7 +355,7 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
     after = check.result.simulator
     required = {FailureUnit.NODES: survival.nodes, FailureUnit.ZONES: survival.zones}
     open_units = [unit for unit, count in required.items() if not count]
-    losses_by_unit = {unit: worsened_losses(check.before, after, unit, survival.mode) for unit in open_units}
+    losses_by_unit = {unit: present.worsened_in(after, unit) for unit in open_units}
     if exposed := {unit: sorted(losses) for unit, losses in losses_by_unit.items() if losses}:
         units = " or ".join(unit.singular for unit in exposed)
         names = format_names(sorted({key.full_name for keys in exposed.values() for key in keys}), 1)

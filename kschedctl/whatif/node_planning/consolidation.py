@@ -104,7 +104,8 @@ class ConsolidationRequirements(Struct, frozen=True):
         max_removal_orders: The maximum number of removal orders to try.
         waived: The reasons to keep a node that are ignored.
         left_alone: Further nodes that stay, with their reasons.
-        first_round: Nodes to try in place of the first search. Its check keeps those that are needed.
+        first_round: Nodes to try in place of the first search. Its check keeps those that are needed, and later
+            rounds only look for a few more.
         max_orders_for_first_node: A higher limit on the removal orders, for as long as no node has been removed.
     """
 
@@ -271,7 +272,8 @@ def consolidate(
             kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
             lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost
         proposed = [] if drains else [name for name in requirements.first_round if name in candidate_prices]
-        drain_result, rejected = check.run(session, proposed or search.nodes(keep_inspector))
+        find_nodes_to_remove = search.last_nodes if drains and requirements.first_round else search.nodes
+        drain_result, rejected = check.run(session, proposed or find_nodes_to_remove(keep_inspector))
         orders_tried = search.orders_tried
         search_finished = search_finished and search.has_trials_left
         max_orders = max(requirements.max_removal_orders, 0 if drains else requirements.max_orders_for_first_node)

@@ -11,20 +11,26 @@ from collections.abc import Collection, Iterable
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 
-def present_tolerance(today: Simulator, mode: FailMode) -> FailureTolerance:
+def present_tolerance(losses: PresentLosses) -> FailureTolerance:
     """Return the requirement that no node loss does more harm than today."""
-    return accepting_present_losses(FailureTolerance(nodes=1, mode=mode, accepts_placeholders=True), today)
+    tolerance = FailureTolerance(nodes=1, mode=losses.mode, accepts_placeholders=True)
+    failures = (
+        replace(failure, pending=tolerance.unaccepted(failure, failure.pending))
+        for failure in losses.failures(FailureUnit.NODES)
+    )
+    accepted = {(FailureUnit.NODES, key): count for key, count in most_lost_pods(failures).items()}
+    return replace(tolerance, accepted=accepted)
 
 
 def protects_pods(tolerance: FailureTolerance, today: Simulator, nodes: Collection[str]) -> bool:
@@ -43,10 +49,8 @@ def accepting_present_losses(
     single_kinds = {FailureUnit.NODES: replace(tolerance, zones=0), FailureUnit.ZONES: replace(tolerance, nodes=0)}
     accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
     for unit, single_kind in single_kinds.items():
-        for failure in single_kind.fatal_failures(today):
-            for workload, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items():
-                if workload not in in_plan:
-                    accepted[unit, workload] = max(pod_count(pods), accepted.get((unit, workload), 0))
+        lost = most_lost_pods(single_kind.fatal_failures(today))
+        accepted |= {(unit, workload): count for workload, count in lost.items() if workload not in in_plan}
     return replace(tolerance, accepted=accepted)
 
 

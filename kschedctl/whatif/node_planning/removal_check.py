@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain, tee
 from typing import Final
@@ -10,12 +10,17 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
@@ -64,15 +69,22 @@ class RemovalCheck(Struct, frozen=True):
         if not self.survival.is_required:
             return None
         with _keeping(drained, ()) as smaller:
+            if self.likely_failures and (failure := self.likely_failures.first_fatal(smaller)):
+                return failure
             return next(self.survival.fatal_failures(smaller), None)
 
     def _node_against(self, failure: FatalFailure, drained: DrainSimulation) -> str:
-        """Return the node that saves least among those with which a failure is survived, or else among all."""
-        for name in reversed(drained.nodes):
+        """Return the node that saves least among those with which a failure leaves the fewest pods pending."""
+        cluster = drained.session.cluster
+        # Empty nodes of one kind help alike, so only the last of each is tried.
+        kinds = group_pairs((node_kind(cluster, name), name) for name in reversed(drained.nodes))
+        pending_counts = {}
+        for name, *_ in kinds.values():
             with _keeping(drained, [name]) as smaller:
-                if not self.survival.fatal_again(failure, smaller):
+                if not (repeated := self.survival.fatal_again(failure, smaller)):
                     return name
-        return drained.nodes[-1]
+            pending_counts[name] = pod_count(repeated.pending)
+        return min(pending_counts, key=pending_counts.__getitem__)
 
     def _other_orders(self, session: Session, first: DrainSimulation) -> Iterator[DrainSimulation]:
         """A real drain, and each rollout after it, moves the gaps that a surge pod needs."""
@@ -113,6 +125,14 @@ class RemovalCheck(Struct, frozen=True):
                 if not self.restarts.is_broken(restart, smaller):
                     return name
         return candidates[0]
+
+
+def node_kind(cluster: ClusterState, name: str) -> Hashable:
+    """Return what nodes of one size, pool and zone have in common."""
+    nodes = cluster.nodes
+    row = nodes.row_of[name]
+    node = nodes.objects[row]
+    return nodes.allocatable[row].tobytes(), pool_or_instance_type(node), zone_from_labels(node.metadata.labels)
 
 
 def failure_reason(failure: FatalFailure) -> KeepReason:

@@ -9,7 +9,6 @@ from typing import Final
 import numpy as np
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import Observer
 from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.scheduler.cache.resource_index import CPU
@@ -22,7 +21,7 @@ from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_
 from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
-from kschedctl.whatif.node_planning.removal_check import failure_reason, restart_reason, without_nodes
+from kschedctl.whatif.node_planning.removal_check import failure_reason, node_kind, restart_reason, without_nodes
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, no_other_node_reason
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
@@ -103,14 +102,21 @@ class RemovalSearch:
                 best_removal_set, self._stabilize(self._remove_in_order(removal_order, cordoned_nodes))
             )
         is_cut_short = self._likely_failures is not None and not self.has_trials_left
-        if not best_removal_set and (self._has_skipped_nodes or is_cut_short):
-            # The report needs a trial of each node anyway.
-            reasons = self.keep_reasons({}, decision_inspector)
-            emptied_nodes = [name for name, reason in reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]
-            if emptied_nodes:
-                removal_order = sorted(emptied_nodes, key=self._removal_order)
-                best_removal_set = self._stabilize(self._remove_in_order(removal_order, ()))
+        may_have_missed_nodes = not best_removal_set and (self._has_skipped_nodes or is_cut_short)
+        if may_have_missed_nodes and (removal_order := self._removable_alone(decision_inspector)):
+            best_removal_set = self._stabilize(self._remove_in_order(removal_order, ()))
         return self._swap_for_costlier_nodes(best_removal_set)
+
+    def last_nodes(self, decision_inspector: DecisionInspector | None) -> list[str]:
+        """Like `nodes`, but for a plan that is nearly complete: walk only the nodes that could each go alone."""
+        removal_order = self._removable_alone(decision_inspector)
+        return self._remove_in_order(removal_order, ()) if removal_order else []
+
+    def _removable_alone(self, decision_inspector: DecisionInspector | None) -> list[str]:
+        """Return the nodes that nothing keeps, in the order of removal. The report needs these trials anyway."""
+        reasons = self.keep_reasons({}, decision_inspector)
+        emptied_nodes = (name for name, reason in reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT)
+        return sorted(emptied_nodes, key=self._removal_order)
 
     def keep_reasons(
         self, rejected_nodes: Mapping[str, KeepReason], decision_inspector: DecisionInspector | None
@@ -203,7 +209,7 @@ class RemovalSearch:
                 Cordon(node_name).apply(removal_fork.api_state)
             for tried_count, node_name in enumerate(removal_order):
                 self._observer.progress("nodes tried", tried_count, len(removal_order))
-                kind = self._node_kind(node_name)
+                kind = node_kind(self._session.cluster, node_name)
                 if (
                     failures_by_kind[kind] >= _FAILURES_PER_KIND
                     and failures_by_kind.total() >= _FAILURES_BEFORE_SKIPPING
@@ -353,12 +359,6 @@ class RemovalSearch:
         """Return a sort key: empty nodes first, then the largest saving per evicted pod."""
         movable_count = self._movable_pod_counts[node_name]
         return movable_count > 0, -self._price_by_node[node_name] / max(movable_count, 1), node_name
-
-    def _node_kind(self, node_name: str) -> Hashable:
-        nodes = self._session.cluster.nodes
-        row = nodes.row_of[node_name]
-        node = nodes.objects[row]
-        return nodes.allocatable[row].tobytes(), pool_or_instance_type(node), zone_from_labels(node.metadata.labels)
 
     def _peak_utilization(self, node_name: str) -> float:
         cluster = self._session.cluster

@@ -21,7 +21,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
 from kschedctl.whatif.risks.effects import RiskEvent
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import daemon_set_update
@@ -42,33 +42,57 @@ def lost_pods(
     simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE
 ) -> dict[WorkloadKey, list[LostPods]]:
     """Return what each single loss does to each workload."""
+    return _by_workload(_single_failures(simulator, unit, mode))
+
+
+def _single_failures(simulator: Simulator, unit: FailureUnit, mode: FailMode) -> Iterator[FatalFailure]:
     tolerance = FailureTolerance(zones=1, mode=mode) if unit is FailureUnit.ZONES else FailureTolerance(1, mode=mode)
+    return tolerance.fatal_failures(simulator)
+
+
+def _by_workload(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, list[LostPods]]:
     return group_pairs(
         (key, LostPods(failure.failed[0], pods))
-        for failure in tolerance.fatal_failures(simulator)
+        for failure in failures
         for key, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items()
     )
 
 
 def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE) -> dict[WorkloadKey, int]:
     """Return the most pods of each workload that the loss of one node or zone leaves unscheduled."""
-    losses_by_workload = lost_pods(simulator, unit, mode)
-    return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in losses_by_workload.items()}
+    return most_lost_pods(_single_failures(simulator, unit, mode))
 
 
-def worsened_losses(
-    before: Simulator, after: Simulator, unit: FailureUnit, mode: FailMode
-) -> dict[WorkloadKey, list[LostPods]]:
-    """Return the losses of one node or zone that cost a workload more pods than any did before a change."""
-    if len(failure_domains(before, unit)) < 2 or not (losses_by_workload := lost_pods(after, unit, mode)):
-        return {}
-    worst_before = worst_losses(before, unit, mode)
-    return group_pairs(
-        (key, loss)
-        for key, losses in losses_by_workload.items()
-        for loss in losses
-        if pod_count(loss.pods) > worst_before.get(key, 0)
-    )
+def most_lost_pods(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, int]:
+    """Return the most pods of each workload that one of some failures leaves unscheduled."""
+    return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in _by_workload(failures).items()}
+
+
+class PresentLosses:
+    """What the loss of one node or zone does to the cluster of `today`. All plans for it share these trials."""
+
+    def __init__(self, today: Simulator, mode: FailMode) -> None:
+        self.today = today
+        self.mode = mode
+        self._failures: dict[FailureUnit, list[FatalFailure]] = {}
+
+    def failures(self, unit: FailureUnit) -> list[FatalFailure]:
+        """Return the losses that leave pods unscheduled."""
+        if unit not in self._failures:
+            self._failures[unit] = list(_single_failures(self.today, unit, self.mode))
+        return self._failures[unit]
+
+    def worsened_in(self, after: Simulator, unit: FailureUnit) -> dict[WorkloadKey, list[LostPods]]:
+        """Return the losses after a change that cost a workload more pods than any does today."""
+        if len(failure_domains(self.today, unit)) < 2 or not (losses_by_workload := lost_pods(after, unit, self.mode)):
+            return {}
+        worst_today = most_lost_pods(self.failures(unit))
+        return group_pairs(
+            (key, loss)
+            for key, losses in losses_by_workload.items()
+            for loss in losses
+            if pod_count(loss.pods) > worst_today.get(key, 0)
+        )
 
 
 def gathered_on_one_node(before: ApiState, after: ApiState, moved: Iterable[WorkloadKey]) -> list[WorkloadKey]:
