@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import dropwhile
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -48,6 +49,7 @@ class Informer:
         self.run: SchedulerRun | None = None
         self.meter: SlackMeter | None = None
         self.terminated: set[Key] = set()
+        self._masks_nodes = False
         self.resizing_pods: Sequence[Pod] = ()
         self.bind: Callable[[TrackedPod, PodRecord, str], None] = api_state.bind
         self.reconcilers: Sequence[Callable[[ApiState], None]] = ()
@@ -80,6 +82,18 @@ class Informer:
             if self.run is not None and changes:
                 self.run.requeue_for_changes(changes)
             self.pod_creation.create(self.in_order_of_arrival(created_pods), pods_to_retry)
+
+    @contextmanager
+    def removing_many_nodes(self) -> Iterator[None]:
+        """Rebuild the node table once after the block, and not for each node that is deleted in it."""
+        self._masks_nodes = True
+        try:
+            yield
+        finally:
+            self._masks_nodes = False
+        cluster = self.session.cluster
+        if self.api_state.journal is None and not cluster.present.has_all_rows:
+            cluster.set_nodes(cluster.nodes_by_addition())
 
     def in_order_of_arrival(self, tracked_pods: list[TrackedPod]) -> list[TrackedPod]:
         """Shuffle the pods that controllers create concurrently: by workload for odd seeds, and singly for even ones.
@@ -153,8 +167,8 @@ class Informer:
 
     def _remove_nodes(self, node_names: set[str]) -> None:
         cluster = self.session.cluster
-        if node_names and self.api_state.journal is not None:
-            # Masking the rows keeps the per-node caches valid for the next fork.
+        if node_names and (self.api_state.journal is not None or self._masks_nodes):
+            # Masking the rows keeps the per-node caches valid for the next fork, or the next drain.
             cluster.lose_nodes(sorted(cluster.nodes.row_of[name] for name in node_names))
         elif node_names:
             cluster.set_nodes([node for node in cluster.nodes_by_addition() if node.name not in node_names])

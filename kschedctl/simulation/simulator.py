@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Container, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import cached_property
 from itertools import cycle
 from typing import Final
@@ -183,6 +183,12 @@ class Simulator:
 
     def _settle_phase(self, controllers: list[Controller]) -> None:
         pool_drainers = self._pool_drainers()
+        # An inspector may keep the rows of a decision, which must then be those of real nodes.
+        is_unwatched_move = bool(pool_drainers) and self.reporting.inspect is None
+        with self.informer.removing_many_nodes() if is_unwatched_move else nullcontext():
+            self._run_until_settled(controllers, pool_drainers)
+
+    def _run_until_settled(self, controllers: list[Controller], pool_drainers: list[Controller]) -> None:
         max_rounds = _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
         for _ in range(max_rounds):
             for controller in controllers:

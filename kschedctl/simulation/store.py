@@ -227,11 +227,14 @@ class Store:
             indexes.deleted.add(key)
         if indexes.pod_writes is not None:
             indexes.pod_writes.extend(filter(None, (old_pod, new_pod)))
-        if indexes.by_owner is not None:
-            if old_pod is not None:
-                indexes.by_owner.remove(old_pod)
-            if new_pod is not None:
-                indexes.by_owner.put(new_pod)
+        if indexes.by_owner is None:
+            return
+        if old_pod is not None and new_pod is not None:
+            indexes.by_owner.update(old_pod, new_pod)
+        elif old_pod is not None:
+            indexes.by_owner.remove(old_pod)
+        elif new_pod is not None:
+            indexes.by_owner.put(new_pod)
 
     def _reindex_workload(self, workload: Workload, old: TopLevel | None, new: TopLevel | None) -> None:
         (self.ownership.remove if new is None else self.ownership.put)(workload)

@@ -66,8 +66,7 @@ class Ownership:
     def _resources_with_templates(self) -> set[WorkloadKey]:
         return {user_facing_key(obj) for obj in self._workloads.values() if embedded_template_path(obj) is not None}
 
-    def _forget_owners(self, workload: Workload) -> None:
-        self._owner_chain_cache.clear()
+    def _note_change(self, workload: Workload) -> None:
         self.revision += 1
         if workload.metadata.controller is not None:
             vars(self).pop("_resources_with_templates", None)
@@ -111,13 +110,18 @@ class Ownership:
 
     def put(self, workload: Workload) -> None:
         """Add or update a workload."""
-        self._workloads[workload_key(workload)] = workload
-        self._forget_owners(workload)
+        key = workload_key(workload)
+        old = self._workloads.get(key)
+        self._workloads[key] = workload
+        if old is None or old.metadata.controller != workload.metadata.controller:
+            self._owner_chain_cache.clear()
+        self._note_change(workload)
 
     def remove(self, workload: Workload) -> None:
         """Remove a workload."""
         self._workloads.pop(workload_key(workload), None)
-        self._forget_owners(workload)
+        self._owner_chain_cache.clear()
+        self._note_change(workload)
 
 
 class PodsByWorkload:
@@ -144,6 +148,12 @@ class PodsByWorkload:
         """Remove a pod."""
         for pod_bucket in self._pod_buckets(pod):
             pod_bucket.pop(pod.metadata.name, None)
+
+    def update(self, old_pod: Pod, new_pod: Pod) -> None:
+        """Replace a pod with a new version."""
+        if _owner_fields(old_pod) != _owner_fields(new_pod):
+            self.remove(old_pod)
+        self.put(new_pod)
 
     def pods_for(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns and the orphans that it selects, sorted by name."""

@@ -6,10 +6,11 @@ from collections.abc import Iterable
 
 import numpy as np
 
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.state import ClusterState
 
 
-class ClassRows:
+class ClassRows(LastingExtension):
     """One row for each assigned pod, by pod class. It follows the cluster's log of pod moves."""
 
     def __init__(self, cluster: ClusterState) -> None:

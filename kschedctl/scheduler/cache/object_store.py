@@ -62,6 +62,10 @@ class ObjectStore:
         objects_by_key: dict[tuple[str, str], T] = self._objects_by_type.get(kind, {})  # type: ignore[assignment]
         return MappingProxyType(objects_by_key)
 
+    def shares(self, kind: type[TopLevel], other: ObjectStore) -> bool:
+        """Return whether one store derives from the other without a change to the objects of a kind."""
+        return self._objects_by_type.get(kind) is other._objects_by_type.get(kind)
+
     def has_any(self, kind: type[TopLevel]) -> bool:
         """Return whether there is an object of a kind."""
         return bool(self._objects_by_type.get(kind))

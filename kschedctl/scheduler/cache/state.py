@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.change_log import new_pod_move_log
+from kschedctl.scheduler.cache.lasting_extension import lasting_extensions
 from kschedctl.scheduler.cache.node_operations import NodeOperations
 from kschedctl.scheduler.cache.node_table import NodeTable
 from kschedctl.scheduler.cache.node_usage import NodeUsage
@@ -135,7 +136,7 @@ class ClusterState(PodOperations, NodeOperations):
         """Replace all objects other than nodes and pods.
 
         Extensions and pod counts are rebuilt, unless `keep_derived` says that they already reflect the
-        change.
+        change. A `LastingExtension` is rebuilt only if it is affected.
         """
         old_objects = self.objects
         old_extensions = self._extensions
@@ -143,12 +144,14 @@ class ClusterState(PodOperations, NodeOperations):
         old_counts = self.counts
         self.objects = objects
         if not keep_derived:
-            self._extensions = {}
+            self._extensions = lasting_extensions(old_extensions, old_objects, objects)
             self._removal_listeners = []
             self.counts = PodCountCache(self)  # counts may depend on namespace labels
 
         def undo() -> None:
             self.objects = old_objects
+            for kind, extension in lasting_extensions(self._extensions, objects, old_objects).items():
+                old_extensions.setdefault(kind, extension)  # the next fork need not build it again
             self._extensions = old_extensions
             self._removal_listeners = old_listeners
             self.counts = old_counts

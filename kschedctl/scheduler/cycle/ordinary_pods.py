@@ -243,6 +243,8 @@ class OrdinaryPods:
         if nodes and nodes.nodes is cluster.nodes and nodes.present is cluster.present:
             return nodes
         entry = nodes.entry if nodes else None
+        if entry is not None:
+            entry.objects = cluster.objects  # only its node-only results are used, and those read no other object
         if entry is None or not entry.catch_up(cluster):
             spec: PodSpec = replace(pod.pod.spec, containers=(), init_containers=(), volumes=())
             entry = self._cache.build_entry(self._framework, replace(pod, pod=replace(pod.pod, spec=spec)), cluster)

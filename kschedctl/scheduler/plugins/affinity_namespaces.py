@@ -7,6 +7,7 @@ from msgspec import Struct
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.selectors import Selector
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.state import ClusterState
 
 
@@ -29,8 +30,10 @@ class EffectiveNamespaces(Struct, frozen=True):
         return self.includes_all or namespace in self.names
 
 
-class TermNamespaces:
+class TermNamespaces(LastingExtension):
     """A per-cluster cache of the namespaces that each term selects."""
+
+    read_kinds = (Namespace,)
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster

@@ -6,13 +6,16 @@ from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSe
 from kschedctl.objects.core import Service
 from kschedctl.objects.meta import LabelSelector, ObjectMeta
 from kschedctl.objects.selectors import Requirement, Selector, lenient_selector
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 
 
-class _ServiceSelectors:
+class _ServiceSelectors(LastingExtension):
     """The selectors of Services, by namespace and one of their labels."""
+
+    read_kinds = (Service,)
 
     def __init__(self, objects: ObjectStore) -> None:
         self.by_label: dict[tuple[str, tuple[str, str]], list[dict[str, str]]] = {}

@@ -14,6 +14,7 @@ from weakref import WeakKeyDictionary
 
 from kschedctl.objects.core import Namespace
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm, AffinityTerms
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.pod_classes import PodClasses
 from kschedctl.scheduler.cache.pod_counts import PodCount
@@ -85,8 +86,10 @@ _INDEXES: WeakKeyDictionary[PodClasses, _TermIndex] = WeakKeyDictionary()
 """An index depends only on pod classes, so it outlives the caches that a changed object resets."""
 
 
-class ExistingTerms:
+class ExistingTerms(LastingExtension):
     """The affinity terms of a cluster's pods. For the attributes, see `_TermIndex`."""
+
+    read_kinds = (Namespace,)
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster

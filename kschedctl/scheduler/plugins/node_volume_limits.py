@@ -19,7 +19,7 @@ from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilte
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail
-from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
+from kschedctl.scheduler.framework.verdicts import PASS, Verdicts, first_failures
 from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
 from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
 from kschedctl.scheduler.volumes.attachment_overlay import AttachmentOverlay
@@ -236,7 +236,8 @@ def _reject_over_limit(
 
 def _reject_attachment_errors(nodes_with_limit: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
     """Fail on nodes that have a limit and a pod with unresolvable attachments, reporting the first such pod."""
-    errors_by_row = attachments.pod_errors()
+    if not (errors_by_row := attachments.pod_errors()):
+        return PASS
     has_attach_error = np.zeros(len(nodes_with_limit), bool)
     has_attach_error[list(errors_by_row)] = True
     first_error_by_row = {

@@ -17,6 +17,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.scheduler.cache.arrays import Floats, Mask
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.plugin import AnyPlugin
@@ -70,7 +71,7 @@ def _node_terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any,
     return [cpu, memory, used_cpu, used_memory, *non_zero, balance_score - 150, free_pods, *free_amounts]
 
 
-class ResourceTable:
+class ResourceTable(LastingExtension):
     """The terms of every node.
 
     Attributes:

@@ -13,6 +13,7 @@ import numpy as np
 from msgspec import Struct, field
 
 from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes, may_attach
@@ -39,8 +40,21 @@ class ClassAttachments:
     """What is known about the volumes of each pod class. It stays valid when nodes are added or removed."""
 
     def __init__(self) -> None:
-        self.may_attach: Mask = np.zeros(0, bool)
         self.attachments: dict[tuple[int, CountedPlugins], PodAttachments] = {}
+
+
+class _AttachingClasses(LastingExtension):
+    """Which pod classes have a volume that could count. That depends on no other object."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._classes = cluster.pods.classes
+        self._mask: Mask = np.zeros(0, bool)
+
+    def mask(self) -> Mask:
+        """Return a flag for each class, bool (C,)."""
+        if new_flags := [may_attach(pod_class.pod) for pod_class in self._classes.since(len(self._mask))]:
+            self._mask = np.append(self._mask, new_flags)
+        return self._mask
 
 
 class AttachedVolumes:
@@ -87,13 +101,8 @@ class AttachedVolumes:
 
     def may_attach(self, pods: Ints) -> Mask:
         """Return which of the pods have a volume that could count, ids int64 (k,) -> bool (k,)."""
-        pod_table = self._cluster.pods
-        new_class_flags = [
-            may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._by_class.may_attach))
-        ]
-        if new_class_flags:
-            self._by_class.may_attach = np.append(self._by_class.may_attach, new_class_flags)
-        return self._by_class.may_attach[pod_table.pod_class[pods]]
+        cluster = self._cluster
+        return cluster.extension(_AttachingClasses, _AttachingClasses).mask()[cluster.pods.pod_class[pods]]
 
     def pod_attachments(self, pod: int, row: int) -> PodAttachments:
         """Return the volumes that a pod attaches on a node, ignoring missing PVCs."""

@@ -72,7 +72,10 @@ class AttachmentOverlay:
 
     def pod_errors(self) -> dict[int, dict[int, str]]:
         """Return, by row, the error for each pod whose attachments cannot be determined."""
-        has_errors = np.isin(self._node_rows, self._attached_volumes.error_rows())
+        error_rows = self._attached_volumes.error_rows()
+        if not (len(error_rows) or self._error_pod_deltas):
+            return {}
+        has_errors = np.isin(self._node_rows, error_rows)
         errors_by_row = {}
         for row in {*np.flatnonzero(has_errors).tolist(), *self._error_pod_deltas}:
             node = int(self._node_rows[row])

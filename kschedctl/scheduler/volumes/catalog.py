@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
@@ -22,6 +22,18 @@ from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.volumes.claims import ClaimKey, claim_key, volume_class_name
 
 T = TypeVar("T", bound=TopLevel)
+
+
+STORAGE_KINDS: Final = (
+    PersistentVolumeClaim,
+    PersistentVolume,
+    StorageClass,
+    CsiNode,
+    CsiDriver,
+    CsiStorageCapacity,
+    VolumeAttachment,
+)
+"""The kinds that a `StorageCatalog` holds."""
 
 
 class StorageCatalog(Struct, frozen=True):

@@ -8,17 +8,19 @@ from functools import cached_property
 import numpy as np
 
 from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.node_labels import NodeLabels
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan
 from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes, ClassAttachments
 from kschedctl.scheduler.volumes.binding import VolumeBinder
-from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.catalog import STORAGE_KINDS, StorageCatalog
 from kschedctl.scheduler.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
 from kschedctl.scheduler.volumes.volume_users import VolumeUsers
 
 
-class ClusterStorage:
+class ClusterStorage(LastingExtension):
     """The state shared by the volume plugins.
 
     Attributes:
@@ -26,11 +28,12 @@ class ClusterStorage:
         assumed: The bindings assumed for earlier pods.
     """
 
+    read_kinds = STORAGE_KINDS
+
     def __init__(self, cluster: ClusterState) -> None:
         self.catalog = StorageCatalog.from_store(cluster.objects)
         self.assumed = AssumedBindings()
         self._cluster = cluster
-        self._volume_users = VolumeUsers(cluster.pods)
         self._by_class = ClassAttachments()
         self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed, self._by_class)
 
@@ -38,6 +41,10 @@ class ClusterStorage:
     def of(cls, cluster: ClusterState) -> ClusterStorage:
         """Return the storage part of a cluster."""
         return cluster.extension(cls, cls)
+
+    def outlasts(self, old: ObjectStore, new: ObjectStore) -> bool:
+        """See `LastingExtension.outlasts`. A new instance would have no assumed bindings."""
+        return not (self.assumed.claim_by_volume or self.assumed.node_by_claim) and super().outlasts(old, new)
 
     @property
     def binder(self) -> VolumeBinder:
@@ -60,7 +67,7 @@ class ClusterStorage:
     @property
     def volume_users(self) -> VolumeUsers:
         """The index of the pods that reference each PVC and disk."""
-        return self._volume_users.sync()
+        return self._cluster.extension(VolumeUsers, lambda cluster: VolumeUsers(cluster.pods)).sync()
 
     def reserve(self, plan: BindingPlan) -> None:
         """Assume a plan's bindings. The change is journaled."""

@@ -8,12 +8,13 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.pod_table import PodTable
 from kschedctl.scheduler.volumes.claims import ClaimKey, claim_uses
 from kschedctl.scheduler.volumes.legacy_disks import LegacyDisk, legacy_disks
 
 
-class VolumeUsers:
+class VolumeUsers(LastingExtension):
     """An index over the append-only pod classes of a pod table."""
 
     def __init__(self, pods: PodTable) -> None:
