@@ -71,7 +71,7 @@ class PoolLosses:
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
-        self._spare_nodes = SpareNodes(simulator)
+        self._spare_nodes = SpareNodes(simulator, needs_slack=False)
 
     def report(self, pool: MeasuredPool) -> PoolNodeLoss:
         """Return the worst loss of a pool's nodes. A large pool loses only those that are likely to be the worst."""

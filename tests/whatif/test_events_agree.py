@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 
 from kschedctl.whatif.disruption import spare_nodes
+from kschedctl.whatif.orders import is_worth_repeating
 from kschedctl.whatif.risks import search
 from tests.support import manifests as m
 from tests.support.cases import Case, gate
@@ -72,6 +73,10 @@ def test_gate_loses_the_margins_that_check_reports(sample_size):
     assert kinds
 
 
+def _is_tight(result, _):
+    return is_worth_repeating(result, passes=True)
+
+
 @pytest.mark.slow
 def test_shortcuts_change_no_risk(sample_size, monkeypatch):
     def risks(cluster):
@@ -86,6 +91,6 @@ def test_shortcuts_change_no_risk(sample_size, monkeypatch):
         with_shortcuts = risks(cluster)
         with monkeypatch.context() as patch:
             patch.setattr(spare_nodes.SpareNodes, "_pending_priorities", None)
-            patch.setattr(search, "have_no_rivals", lambda _: False)
+            patch.setattr(search, "may_differ_in_other_orders", _is_tight)
 
             assert risks(cluster) == with_shortcuts, seed

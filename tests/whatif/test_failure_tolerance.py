@@ -5,6 +5,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.observer import SilentObserver
 from kschedctl.parallel import Workers
 from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.simulate import SimulationResult, settled_session
 from tests.support.whatif import Data, controlled, fatal_losses, node, pod, replica, run, workload
@@ -168,7 +169,8 @@ def test_scheduled_pods_are_bound_in_the_final_cluster():
     assert all(isinstance(r.pod.source, Pod) for r in session.cluster.pods.records)
 
 
-def test_repeated_failure_trials_do_not_accumulate_state():
+def test_repeated_failure_trials_do_not_accumulate_state(monkeypatch):
+    monkeypatch.setattr(SpareNodes, "covers_failure", lambda *_: False)
     count = 6
     cluster = [node(f"n{i}", cpu="2") for i in range(count)]
     cluster += [replica(f"p{i}", f"n{i}", cpu="1") for i in range(count)]

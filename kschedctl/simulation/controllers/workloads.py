@@ -70,7 +70,8 @@ class WorkloadController(Controller):
         self._round += 1
         due_rollouts: tuple[list[WorkloadRollout], list[WorkloadRollout]] = ([], [])
         for rollout in self.rollouts:
-            due_rollouts[api_state.order.rank(*rollout.key, self._round) % 2].append(rollout)
+            sits_out = len(self.rollouts) > 1 and api_state.order.rank(*rollout.key, self._round) % 2
+            due_rollouts[sits_out].append(rollout)
         has_advanced = any(sum(rollout.on_idle(api_state) for rollout in rollouts) for rollouts in due_rollouts)
         return has_advanced or len(api_state.removed_pods) > removed_count
 

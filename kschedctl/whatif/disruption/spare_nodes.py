@@ -2,12 +2,13 @@
 
 A pod that is scheduled can make only its own node infeasible for another. So a replacement pod that has more feasible
 nodes than there are pods to schedule always finds one unchanged. With a hard spread constraint, that must hold in
-every domain, because any of them may be the emptiest when its turn comes.
+every domain, because any of them may be the emptiest when its turn comes. With fewer nodes, `crowding` may still
+show that the other pods are too small to take them all.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -23,6 +24,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
@@ -45,6 +47,7 @@ from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import pod_key
+from kschedctl.whatif.disruption.crowding import Crowding, FeasibleNodes
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -76,6 +79,8 @@ _KNOWN_CONTROLLERS: Final = frozenset(
 _PER_NODE: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)
 _ALSO_PER_NODE: Final = (affinity_counts.PLUGIN_NAME, "NodeVolumeLimits", "VolumeBinding", "VolumeZone")
 """These read other nodes only for topology keys and unbound PVCs, which the proof does not cover."""
+_MAX_CROWDING_PODS: Final = 250
+"""More pods, as of a zone, take long to learn about and hardly ever pass."""
 _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 
@@ -83,11 +88,11 @@ class _Replacement(Struct, frozen=True):
     """What is known about the replacement of a pod.
 
     Attributes:
-        feasible_nodes: How many nodes it fits on now, in its worst domain. 0 if the proof does not apply to it.
+        feasible: The nodes that it fits on now. None if the proof does not apply to it.
         completes_drain: Whether it avoids cordoned nodes, and counts for the PDBs as the old pod did.
     """
 
-    feasible_nodes: int = 0
+    feasible: FeasibleNodes | None = None
     completes_drain: bool = False
 
 
@@ -101,14 +106,13 @@ class SpareNodes:
 
     Args:
         simulator: A settled cluster, which must not change while this object is in use.
-        needs_slack: Leave the tight trials to the simulation, even if they are certain to pass.
+        needs_slack: Leave the tight losses and drains to the simulation, even if they are certain to pass.
     """
 
     def __init__(self, simulator: Simulator, *, needs_slack: bool = True) -> None:
         self._simulator = simulator
-        # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
-        self._margin = ENOUGH_SLACK if needs_slack else 1
-        self._most_nodes_by_class: dict[int, int] = {}
+        self._needs_slack = needs_slack
+        self._crowding = Crowding(simulator.session)
         self._replacements: dict[Hashable, _Replacement] = {}
         self._profiles_that_score: set[str] = set()
         self._displaced: dict[tuple[str, ...], list[tuple[Pod, _Replacement]] | None] = {}
@@ -139,7 +143,7 @@ class SpareNodes:
 
     def covers_deletion(self, pods: Sequence[Pod]) -> bool:
         """Return whether running pods are certain to come back after they are deleted."""
-        return self._replaced_pods(pods, 0) is not None
+        return self._among_many_nodes(pods, 0) is not None
 
     def covers_replacement(self, pods: Sequence[Pod]) -> bool:
         """Return whether running pods are certain to be replaced in turn, as in a StatefulSet's rollout."""
@@ -158,7 +162,7 @@ class SpareNodes:
         )
         if not are_plain or self._pending_priorities is None or (pod := self._next_pod(deployment)) is None:
             return False
-        spare = self._feasible_nodes(pod)
+        spare = feasible.count if (feasible := self._nodes_for(pod)) else 0
         if (needed_nodes := self._needed_nodes(replicas)) is not None and spare >= needed_nodes:
             return True
         # A new pod that finds no slot waits for an old one to go, unless it can preempt.
@@ -197,7 +201,8 @@ class SpareNodes:
                 return False
             for other in old:
                 cluster.remove(other.id)
-            fits_on_all = _count_feasible_nodes(framework, record, cluster, rows) == len(set(rows))
+            feasible = _feasible_nodes(framework, record, cluster)
+            fits_on_all = feasible is not None and feasible.domains is None and bool(feasible.mask[rows].all())
             return fits_on_all and self._can_be_scored(framework, record)
 
     def _next_pod(self, deployment: Deployment) -> AdmittedPod | None:
@@ -231,57 +236,81 @@ class SpareNodes:
         if (key := tuple(nodes)) not in self._displaced:
             pods = self._simulator.api_state.pods_on(nodes)
             moving = [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod))]
-            self._displaced[key] = self._replaced_pods(moving, len(nodes))
+            displaced = self._among_many_nodes(moving, len(nodes))
+            if displaced is None and not self._needs_slack:
+                displaced = self._in_free_capacity(moving, nodes)
+            self._displaced[key] = displaced
         return self._displaced[key]
+
+    @cached_property
+    def _pending_count(self) -> int | None:
+        """The number of pending pods, or None if no proof holds for this cluster."""
+        if (priorities := self._pending_priorities) is None:
+            return None
+        classes = self._simulator.session.cluster.pods.classes
+        return None if priorities and classes.has_priority_below(max(priorities)) else len(priorities)
 
     def _needed_nodes(self, lost_nodes: int) -> int | None:
         """Return how many feasible nodes a pod needs if it can lose that many. None if no number is enough."""
-        cluster = self._simulator.session.cluster
-        lost_nodes += self._margin
-        if lost_nodes >= cluster.present.count or (pending_priorities := self._pending_priorities) is None:
+        # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
+        lost_nodes += ENOUGH_SLACK
+        if lost_nodes >= self._simulator.session.cluster.present.count or self._pending_count is None:
             return None
-        may_preempt = pending_priorities and cluster.pods.classes.has_priority_below(max(pending_priorities))
-        return None if may_preempt else lost_nodes + len(pending_priorities)
+        return lost_nodes + self._pending_count
 
-    def _replaced_pods(self, pods: Sequence[Pod], failed_nodes: int) -> list[tuple[Pod, _Replacement]] | None:
-        if (lost_nodes := self._needed_nodes(failed_nodes + len(pods))) is None:
+    def _among_many_nodes(self, pods: Sequence[Pod], failed_nodes: int) -> list[tuple[Pod, _Replacement]] | None:
+        """Return the replacements if each has so many feasible nodes that their capacity does not matter."""
+        if (needed_nodes := self._needed_nodes(failed_nodes + len(pods))) is None:
             return None
+        return self._replaced_pods(pods, lambda feasible: all(nodes.count >= needed_nodes for nodes in feasible))
+
+    def _in_free_capacity(self, pods: Sequence[Pod], nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
+        """Return the replacements if none can be crowded out by the others."""
+        if len(pods) > _MAX_CROWDING_PODS or (pending_count := self._pending_count) is None:
+            return None
+        lost_rows = [self._simulator.session.cluster.nodes.row_of[node] for node in nodes]
+        return self._replaced_pods(
+            pods, lambda feasible: self._crowding.leaves_a_node_for_each(feasible, lost_rows, pending_count)
+        )
+
+    def _replaced_pods(
+        self, pods: Sequence[Pod], are_enough: Callable[[Sequence[FeasibleNodes]], bool]
+    ) -> list[tuple[Pod, _Replacement]] | None:
+        """Return each pod with its replacement, if the proofs apply to all and their feasible nodes `are_enough`."""
         cluster = self._simulator.session.cluster
         nodes = {pod.spec.node_name for pod in pods}
         pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
         records = map(cluster.pods.records.__getitem__, pod_ids)
-        record_by_pod = {(record.namespace, record.name): record for record in records}
-        if not all(
-            (record := record_by_pod.get(pod_key(pod))) and self._most_nodes(record) >= lost_nodes for pod in pods
-        ):
+        class_by_pod = {(record.namespace, record.name): record.pod_class for record in records}
+        if not all(pod_key(pod) in class_by_pod for pod in pods):
             return None
-        if not all(self._is_independent(pod) or self._is_settled_replica(pod) for pod in pods):
-            return None
-        kinds = [(record_by_pod[pod_key(pod)].pod_class.index, *pod.metadata.annotations.items()) for pod in pods]
-        if any(self._replacements[kind].feasible_nodes < lost_nodes for kind in kinds if kind in self._replacements):
+        classes = [class_by_pod[pod_key(pod)] for pod in pods]
+        kinds = [(own.index, *pod.metadata.annotations.items()) for pod, own in zip(pods, classes, strict=True)]
+
+        def may_fit() -> bool:
+            feasible = [self._best_guess(kind, own) for kind, own in zip(kinds, classes, strict=True)]
+            return all(feasible) and are_enough(list(filter(None, feasible)))
+
+        # Learning about the replacements costs nearly as much as the trial, so a guess must pass first.
+        if not (may_fit() and all(self._is_independent(pod) or self._is_settled_replica(pod) for pod in pods)):
             return None
         unknown = {kind: pod for kind, pod in zip(kinds, pods, strict=True) if kind not in self._replacements}
+        was_guess = bool(unknown)
         while unknown:  # a StatefulSet creates one pod at a time
             one_per_owner = {pod.metadata.owner_references: kind for kind, pod in unknown.items()}
             self._learn({kind: unknown.pop(kind) for kind in one_per_owner.values()})
-        replacements = [self._replacements[kind] for kind in kinds]
-        if any(replacement.feasible_nodes < lost_nodes for replacement in replacements):
+        if was_guess and not may_fit():
             return None
-        return list(zip(pods, replacements, strict=True))
+        return [(pod, self._replacements[kind]) for pod, kind in zip(pods, kinds, strict=True)]
 
-    def _most_nodes(self, pod: PodRecord) -> int:
-        """Count the nodes that a running pod selects and that have its requests free.
-
-        Learning about its replacement costs about as much as the trial, so it is not tried if these are too few.
-        """
-        index = pod.pod_class.index
-        if index not in self._most_nodes_by_class:
-            cluster = self._simulator.session.cluster
-            requests = cluster.pods.classes.requests[index]
-            free = (cluster.nodes.allocatable - cluster.usage.requested).clip(0)
-            is_usable = (free >= requests).all(axis=1) & required_node_mask(pod.pod.spec, cluster)
-            self._most_nodes_by_class[index] = int(np.count_nonzero(is_usable & cluster.present.mask))
-        return self._most_nodes_by_class[index]
+    def _best_guess(self, kind: Hashable, running: PodClass) -> FeasibleNodes | None:
+        """Return a replacement's nodes, or until they are known, the selected ones that have the requests free."""
+        if kind in self._replacements:
+            return self._replacements[kind].feasible
+        cluster = self._simulator.session.cluster
+        free = (cluster.nodes.allocatable - cluster.usage.requested).clip(0)
+        has_capacity = (free >= cluster.pods.classes.requests[running.index]).all(axis=1)
+        return FeasibleNodes(running, has_capacity & required_node_mask(running.spec, cluster) & cluster.present.mask)
 
     def _is_independent(self, pod: Pod) -> bool:
         """Return whether a pod is replaced at once, whatever happens to other pods."""
@@ -368,24 +397,24 @@ class SpareNodes:
             framework = session.scheduler.framework(pod.spec.scheduler_name)
             if pod.source is not None and list(claim_uses(pod)) != list(claim_uses(pod_by_kind[kind])):
                 continue
-            if framework is None or pod.source is None or not (feasible_nodes := self._feasible_nodes(pod)):
+            if framework is None or pod.source is None or not (feasible := self._nodes_for(pod)):
                 continue
             self._replacements[kind] = _Replacement(
-                feasible_nodes,
+                feasible,
                 framework.runs_plugin_at("NodeUnschedulable", ExtensionPoint.FILTER)
                 and not is_tolerated(pod.spec.tolerations, _CORDON, allow_comparison=True)
                 and pod.labels == pod_by_kind[kind].metadata.labels
                 and api_state.becomes_ready(pod.source),
             )
 
-    def _feasible_nodes(self, pod: AdmittedPod) -> int:
+    def _nodes_for(self, pod: AdmittedPod) -> FeasibleNodes | None:
         session = self._simulator.session
         if (framework := session.scheduler.framework(pod.spec.scheduler_name)) is None:
-            return 0
+            return None
         with session.cluster.fork():
             record = session.cluster.add_pod(pod)
-            count = _count_feasible_nodes(framework, record, session.cluster)
-            return count if count and self._can_be_scored(framework, record) else 0
+            feasible = _feasible_nodes(framework, record, session.cluster)
+            return feasible if feasible and feasible.count and self._can_be_scored(framework, record) else None
 
     def _can_be_scored(self, framework: Framework, pod: PodRecord) -> bool:
         """Rule out a scoring error, which comes from the profile or from the pod's preferences for nodes."""
@@ -419,33 +448,30 @@ def _ignores_revisions(spec: PodSpec) -> bool:
     )
 
 
-def _count_feasible_nodes(
-    framework: Framework, pod: PodRecord, cluster: ClusterState, among: Sequence[int] | None = None
-) -> int:
-    """Count the nodes that pass all filters but spreading, in the domain that has the fewest."""
+def _feasible_nodes(framework: Framework, pod: PodRecord, cluster: ClusterState) -> FeasibleNodes | None:
+    """Return the nodes that pass all filters but spreading, or None if the proofs do not apply to a pod."""
     if pod.pod_class.terms.required or not _affects_one_node(pod, cluster) or framework.pre_enqueue(pod, cluster):
-        return 0
+        return None
     phase = framework.run_pre_filter_plugins(pod, cluster)
     spreads: Sequence[spread_counts.HardConstraintCounts] = phase.states.get(spread_counts.PLUGIN_NAME) or ()
     if phase.status is not None or phase.nodes is not None or len(spreads) > 1:
-        return 0
+        return None
     if spreads:
         phase.skipped.add(spread_counts.PLUGIN_NAME)
     if not all(
         plugin.name in phase.skipped or plugin.name in _ALSO_PER_NODE or plugin.spec.reads in _PER_NODE
         for plugin in framework.plugins_at(ExtensionPoint.FILTER)
     ):
-        return 0
+        return None
     filters = framework.run_filter_plugins(pod, phase, Rows(cluster), row_mask=cluster.present.mask)
     is_feasible = cluster.present.mask & (filters.codes == 0)
     if filters.has_errors:
-        return 0
-    if among is not None:
-        return 0 if spreads else int(np.count_nonzero(is_feasible[sorted(set(among))]))
+        return None
     if not spreads:
-        return int(np.count_nonzero(is_feasible))
+        return FeasibleNodes(pod.pod_class, is_feasible)
     (spread,) = spreads
-    domains = spread.constraint.column.codes[is_feasible & spread.eligible]
-    by_domain = np.bincount(domains, minlength=len(spread.eligible_domains))[spread.eligible_domains]
-    has_emptiest_domain = len(by_domain) >= max(spread.constraint.min_domains, 1) and spread.constraint.max_skew > 0
-    return int(by_domain.min()) if has_emptiest_domain else 0
+    domain_count = np.count_nonzero(spread.eligible_domains)
+    if domain_count < max(spread.constraint.min_domains, 1) or spread.constraint.max_skew <= 0:
+        return None  # not even the emptiest domain is certain to be allowed
+    codes = spread.constraint.column.codes
+    return FeasibleNodes(pod.pod_class, is_feasible & spread.eligible, codes, spread.eligible_domains)

@@ -146,7 +146,7 @@ class RiskSearch(Generic[T]):
         self.running = {key: list(filter(is_available, pods)) for key, pods in workloads.items()}
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
-        self._spare_nodes = SpareNodes(simulator)
+        self._spare_nodes = SpareNodes(simulator, needs_slack=False)
         self._admission = simulator.session.admission_control
         self.objections: list[AdmissionResponse] = []
         """What admission has said against the restarts so far."""

@@ -1,0 +1,123 @@
+"""Prove that pods which are scheduled together cannot take all of each other's feasible nodes.
+
+To take a node from a pod, the others must use up what that pod would leave of some resource there. Their requests are
+enough to do that on only so many nodes, wherever they land and in whatever order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.pod_class import PodClass
+from kschedctl.scheduler.volumes.attachments import may_attach
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
+from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
+from kschedctl.simulation.session import Session
+
+_ROUNDING: Final = 1 + 1e-9
+"""Amounts are summed as floats, which cannot overflow. A rounding error must count against the proof."""
+
+
+class FeasibleNodes(Struct, frozen=True):
+    """Where a pod could be scheduled now.
+
+    Attributes:
+        pod_class: The pod.
+        mask: bool (N,), the nodes that pass all filters but spreading.
+        domains: int64 (N,), each node's domain of its hard spread constraint, if it has one.
+        eligible_domains: bool (D,), the domains of which any may be the only one that the constraint allows.
+    """
+
+    pod_class: PodClass
+    mask: Mask
+    domains: Ints | None = None
+    eligible_domains: Mask | None = None
+
+    @property
+    def count(self) -> int:
+        """The number of nodes in the domain that has the fewest."""
+        if self.domains is None or self.eligible_domains is None:
+            return int(np.count_nonzero(self.mask))
+        by_domain = np.bincount(self.domains[self.mask], minlength=len(self.eligible_domains))
+        return int(by_domain[self.eligible_domains].min())
+
+    def rows_by_domain(self, is_left: Mask) -> list[Ints]:
+        """Return the rows of each domain among those that are left, bool (N,)."""
+        rows = (self.mask & is_left).nonzero()[0]
+        if self.domains is None or self.eligible_domains is None:
+            return [rows]
+        return [rows[self.domains[rows] == domain] for domain in self.eligible_domains.nonzero()[0]]
+
+
+class Crowding:
+    """The free capacity of a cluster, which must not change while this object is in use."""
+
+    def __init__(self, session: Session) -> None:
+        self._cluster = session.cluster
+        self._facts = session.scheduler.configuration.version.facts
+
+    def leaves_a_node_for_each(
+        self, pods: Sequence[FeasibleNodes], lost_rows: Sequence[int], unknown_pods: int
+    ) -> bool:
+        """Return whether all `pods` are certain to be scheduled, beside others that take one node each at most."""
+        cluster = self._cluster
+        is_left = cluster.present.mask.copy()
+        is_left[list(lost_rows)] = False
+        classes = [pod.pod_class for pod in pods]
+        attachments = [len(pod_class.spec.volumes) if may_attach(pod_class.pod) else 0 for pod_class in classes]
+        resources = cluster.pods.classes.requests[[pod_class.index for pod_class in classes]]
+        requests = np.column_stack([resources, np.ones(len(pods)), attachments])
+        free = np.column_stack(
+            [
+                cluster.nodes.allocatable.astype(float) - cluster.usage.requested,
+                cluster.nodes.allowed_pods - cluster.usage.pod_count,
+                self._free_attachments if any(attachments) else np.zeros(len(is_left)),
+            ]
+        )
+        totals = requests.sum(axis=0)
+        excluding_count = sum(map(_excludes_others, classes))
+        for pod, own in zip(pods, requests, strict=True):
+            # A pod with such a rule may lose a node to any other, however little that requests.
+            rivals = len(pods) - 1 if _excludes_others(pod.pod_class) else excluding_count
+            for rows in pod.rows_by_domain(is_left):
+                if len(rows) >= len(pods) + unknown_pods:
+                    continue
+                if len(rows) <= unknown_pods + rivals + _fillable_nodes(free[rows], own, totals):
+                    return False
+        return True
+
+    @cached_property
+    def _free_attachments(self) -> Floats:
+        """How many more volumes of any driver each node can attach, float64 (N,)."""
+        storage = ClusterStorage.of(self._cluster)
+        free: Floats = np.full(self._cluster.nodes.count, np.inf)
+        for driver in storage.csi_nodes.limited_drivers:
+            attached = storage.attached_volumes(portworx_by_annotation=self._facts.portworx_by_annotation)
+            limits = storage.csi_nodes.attach_limits(driver)
+            free = np.minimum(free, np.where(limits == NO_LIMIT, np.inf, limits) - attached.attached_counts(driver))
+        return free
+
+
+def _excludes_others(pod_class: PodClass) -> bool:
+    """Return whether something other than capacity can keep a pod and another from sharing a node."""
+    return bool(pod_class.ports or pod_class.terms.required_anti or legacy_disks(pod_class.spec))
+
+
+def _fillable_nodes(free: Floats, own: Floats, totals: Floats) -> int:
+    """Return on how many nodes at most the other pods can leave too little for one.
+
+    Args:
+        free: (n, R), the free amounts of the nodes.
+        own: (R,), what the pod requests.
+        totals: (R,), what all pods request, including this one.
+    """
+    is_needed = own > 0
+    spare = np.sort((free - own)[:, is_needed].clip(0), axis=0)
+    return int(np.count_nonzero(spare.cumsum(axis=0) <= (totals - own)[is_needed] * _ROUNDING))

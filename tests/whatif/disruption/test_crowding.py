@@ -1,0 +1,126 @@
+"""A loss or drain that the capacity of few nodes proves to pass also passes in the simulation, in every order."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from kschedctl.scheduler.cycle.options import TieBreak
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.simulate import SimulationSpec, start_simulator
+from tests.support import manifests as m
+from tests.support.builders import profile, session
+from tests.support.cases import labeled, parsed
+from tests.support.check_clusters import app, running
+
+FILLS_NODES = profile(
+    pluginConfig=[{"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}]
+)
+
+
+def settled(objects, **options):
+    loaded = session(parsed(*objects), score_single=False, **options)
+    simulator = start_simulator(loaded, loaded.scheduler.options, SimulationSpec())
+    simulator.settle()
+    return simulator
+
+
+def passes(simulator, kind, node):
+    for seed in range(4):
+        simulator.api_state.order = EventOrder(seed)
+        with Disruption(kind, (node,)).trial(simulator) as result:
+            if not result.succeeds:
+                return False
+    return True
+
+
+def csi_node(name, limit):
+    driver = {"name": m.CSI_DRIVER, "nodeID": name, "allocatable": {"count": limit}}
+    return m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]})
+
+
+def with_port(spec):
+    spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    return spec
+
+
+def random_cluster(rng):
+    """Build a few nodes with pods of very different sizes."""
+    zones = {f"n{index}": "ab"[index % 2] for index in range(rng.randint(3, 7))}
+    free = {name: rng.choice([2000, 3000, 4000]) for name in zones}
+    objects = [m.storage_class()]
+    for name, zone in zones.items():
+        node = labeled(m.node(name, zone, free[name]), {"disk": rng.choice(["ssd", "ssd", "hdd"])})
+        node["status"]["allocatable"]["pods"] = rng.choice(["4", "110", "110"])
+        objects += [node, csi_node(name, rng.choice([1, 2, 25, 25]))]
+    for name in (f"app{index}" for index in range(rng.randint(3, 9))):
+        cpu = rng.choice([0, 100, 100, 300, 700, 1500])
+        fitting = [node for node in zones if free[node] >= cpu]
+        hosts = rng.sample(fitting, min(rng.randint(1, 3), len(fitting)))
+        free |= {host: free[host] - cpu for host in hosts}
+        rules = [m.one_per_node(name), m.one_per_node("app0"), m.zone_spread(name), {"nodeSelector": {"disk": "ssd"}}]
+        spec = m.pod_spec(cpu, **(rng.choice(rules) if rng.random() < 0.3 else {}))
+        spec = with_port(spec) if rng.random() < 0.05 else spec
+        if rng.random() < 0.3:
+            objects += running(m.stateful_set(name, len(hosts), spec, zonal=True), *hosts, zones=zones)
+        else:
+            objects += running(m.deployment(name, len(hosts), spec), *hosts)
+    return list(zones), objects
+
+
+@pytest.mark.slow
+def test_proven_trials_pass_in_the_simulation(sample_size):
+    outcomes = Counter()
+    for seed in range(sample_size(400, at_least=30)):
+        rng = random.Random(seed)
+        names, objects = random_cluster(rng)
+        simulator = settled(objects, config=rng.choice([None, FILLS_NODES]), tie_break=TieBreak.RANDOM, seed=seed)
+        proof = SpareNodes(simulator, needs_slack=False)
+        for name in filter(lambda name: simulator.api_state.pods_on([name]), names):
+            is_proven = {
+                RiskEvent.NODE_LOSS: proof.covers_failure([name], FailMode.GONE),
+                RiskEvent.DRAIN: proof.covers_drain([name]),
+            }
+            for kind in is_proven:
+                outcomes[is_proven[kind]] += 1
+                assert not is_proven[kind] or passes(simulator, kind, name), (seed, kind, name)
+    assert min(outcomes[True], outcomes[False]) > 30
+
+
+def small(count, cpu):
+    return app("small", *["n0"] * count, cpu=cpu)
+
+
+def stores(limit):
+    zones = dict.fromkeys(("n0", "n1"), "a")
+    sets = (m.stateful_set(name, 1, m.pod_spec(100), zonal=True) for name in ("db", "queue"))
+    return [
+        m.storage_class(),
+        csi_node("n1", limit),
+        *(obj for own in sets for obj in running(own, "n0", zones=zones)),
+    ]
+
+
+LARGE = app("large", "n0", cpu=1500)
+REPELLING = app("small", "n0", cpu=1, pod=m.one_per_node("large"))
+CASES = {
+    "small pods fill one node": (2, [*LARGE, *small(3, 300)], True),
+    "small pods could fill both": (2, [*LARGE, *small(4, 300)], False),
+    "a pending pod could take the other": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=9000)], False),
+    "a small pod could repel the large one": (1, [*LARGE, *REPELLING], False),
+    "volumes within the attach limit": (1, stores(25), True),
+    "volumes beyond it": (1, stores(1), False),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_losses_that_are_proven(name):
+    node_count, objects, expected = CASES[name]
+    simulator = settled([m.node("n0"), *(m.node(f"n{index + 1}", cpu=2000) for index in range(node_count)), *objects])
+
+    assert SpareNodes(simulator, needs_slack=False).covers_failure(["n0"], FailMode.GONE) == expected
+    assert not SpareNodes(simulator).covers_failure(["n0"], FailMode.GONE)
