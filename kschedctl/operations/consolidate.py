@@ -212,7 +212,7 @@ class _ShrinkPlanner:
     def _lost_failure(self) -> FatalFailure | None:
         """A node loss that does more harm with the bare minimum than today."""
         tolerance = self._tolerance_to_keep
-        return tolerance and lost_failure(self.minimum.result, tolerance, self._prepared.scheduling)
+        return lost_failure(self.minimum.result, tolerance, self._prepared.scheduling) if tolerance else None
 
     def safe_report(self, report: Consolidation) -> Consolidation | None:
         """Return the plan that keeps today's safety, given the `report` of the bare minimum."""
