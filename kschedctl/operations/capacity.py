@@ -182,7 +182,9 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     )
     fixes = node_fixes(additions, (source.key for source in sources), summary.caveats, Store(()))
     report = replace(report, autoscalers=reaches, fixes=fixes)
-    blocked = list(_blocked_workloads(report, sources, filled, next_pod)) if report.verdict == "no" else []
+    # Every count ends at a pod that does not fit. That pod is blocked only if too few fit, whatever else fails.
+    falls_short = report.verdict == "no" and report.simulated_answer() != "yes"
+    blocked = list(_blocked_workloads(report, sources, filled, next_pod)) if falls_short else []
     if blocked and blocked[0].reasons:
         report = replace(report, cause=cause_report(blocked[0].cause))
     simulated = SimulatedQuestion(
