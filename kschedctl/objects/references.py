@@ -1,7 +1,7 @@
 """The ServiceAccounts, ConfigMaps and Secrets that pods need. Only their names are read, written as `Kind/name`."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
 from zlib import crc32
 
 from kschedctl.objects.meta import ObjectMeta, TopLevel
@@ -63,6 +63,44 @@ def required_references(template: Any) -> dict[str, str]:
                 add("ConfigMap", source_path, source, "configMap", "name")
                 add("Secret", source_path, source, "secret", "name")
     return references
+
+
+class RequiredKey(NamedTuple):
+    """A key of a ConfigMap or Secret that a pod cannot start without, and the pod's field that names the key."""
+
+    kind: str
+    name: str
+    key: str
+    path: str
+
+
+def required_keys(template: Any) -> Iterator[RequiredKey]:
+    """Yield the keys that a pod or template, given as generic data, reads into variables or mounts as files."""
+    spec = _at(template, "spec")
+    mounted = list[object]()
+    for path, container in (*_entries("/spec", spec, "initContainers"), *_entries("/spec", spec, "containers")):
+        mounted += (_at(mount, "name") for _, mount in _entries(path, container, "volumeMounts"))
+        for variable_path, variable in _entries(path, container, "env"):
+            for kind, field in (("ConfigMap", "configMapKeyRef"), ("Secret", "secretKeyRef")):
+                source = _at(variable, "valueFrom", field)
+                yield from _keys_of(kind, source, [(f"{variable_path}/valueFrom/{field}", source)])
+    for path, volume in _entries("/spec", spec, "volumes"):
+        if _at(volume, "name") not in mounted:
+            continue
+        projections = _entries(f"{path}/projected", _at(volume, "projected"), "sources")
+        for holder_path, holder in ((path, volume), *projections):
+            for kind, field in (("ConfigMap", "configMap"), ("Secret", "secret")):
+                source = _at(holder, field)
+                yield from _keys_of(kind, source, _entries(f"{holder_path}/{field}", source, "items"))
+
+
+def _keys_of(kind: str, source: Any, entries: Iterable[tuple[str, Any]]) -> Iterator[RequiredKey]:
+    """Yield the `key` of each of the `entries`, unless their `source`, which names the object, is optional."""
+    name = _at(source, "name") or _at(source, "secretName")
+    if isinstance(name, str) and not _at(source, "optional"):
+        for path, entry in entries:
+            if isinstance(key := _at(entry, "key"), str):
+                yield RequiredKey(kind, name, key, f"{path}/key")
 
 
 def _at(data: Any, *fields: str) -> Any:

@@ -23,6 +23,7 @@ from kschedctl.sources.provenance import DocumentOrigin, ManifestDocument, Prove
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 from kschedctl.sources.snapshot import Note
+from kschedctl.sources.untyped_data import mapping_at
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
@@ -83,10 +84,7 @@ class CollectedObjects(Struct):
     def _keep_document(self, raw_object: Any, field_path: FieldPath, first_object_index: int) -> None:
         """Keep a manifest as written, for validation and dry runs."""
         if (raw_object.get("apiVersion"), raw_object.get("kind")) == ("v1", "Secret"):
-            metadata = raw_object.get("metadata")
-            names = {key: metadata.get(key) for key in ("name", "namespace")} if isinstance(metadata, dict) else {}
-            fingerprint = hash(repr(raw_object))  # shows a gate whether it changes
-            raw_object = {"apiVersion": "v1", "kind": "Secret", "metadata": names, "data": {"hash": str(fingerprint)}}
+            raw_object = _without_secret_values(raw_object)
         object_indexes = range(first_object_index, len(self.objects))
         position = self.provenance.origins[-1].position
         self.documents.append(ManifestDocument(raw_object, object_indexes, position, field_path))
@@ -139,3 +137,12 @@ class CollectedObjects(Struct):
         """Locate a field; `problem_count` is the number of problems already reported."""
         position = self.provenance.origins[-1].position
         return position.place(field_path, find_line=problem_count < _MAX_LINE_LOOKUPS)
+
+
+def _without_secret_values(secret: dict[str, Any]) -> dict[str, Any]:
+    """Return a Secret with only its name and keys. The empty key, which no real Secret has, holds a fingerprint."""
+    metadata = mapping_at(secret, "metadata")
+    names = {key: metadata.get(key) for key in ("name", "namespace")}
+    keys = dict.fromkeys([*mapping_at(secret, "data"), *mapping_at(secret, "stringData")], "")
+    fingerprint = str(hash(repr(secret)))  # It shows a gate whether the Secret changes.
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": names, "data": keys | {"": fingerprint}}

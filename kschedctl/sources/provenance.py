@@ -44,7 +44,7 @@ class ManifestDocument(Struct, frozen=True):
     """A manifest object of any kind, as written.
 
     Attributes:
-        data: The object as JSON-like data. Of a Secret, only the type and name are kept.
+        data: The object as JSON-like data. Of a Secret, only the name and the keys are kept.
         object_indexes: The objects that it was decoded to: none if its kind is skipped, and possibly several for a
             custom resource.
         position: Its document.

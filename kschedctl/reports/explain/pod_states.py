@@ -104,7 +104,7 @@ def _additional_pod_state(status: WorkloadProgress, entry: Blocked) -> str:
         entry.stage or "", "would not start"
     )
     if present := ready_text(status):
-        link = "and a new one" if status.ready < status.desired else "but one more"
+        link = "and a new one" if status.ready < (status.desired or 0) else "but one more"
         return f"{present}, {link} {predicate}"
     return f"a new pod of {status.workload.kind} {short_name(status.workload)} {predicate}"
 

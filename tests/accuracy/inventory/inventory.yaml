@@ -223,9 +223,9 @@ pod fields:
   reason: The kubelet does not start the pod without them, unless they are optional.
 - entries: ConfigMapKeySelector.key SecretKeySelector.key KeyToPath.key
   class: assumed
-  by: [recorded-start-failure]
+  by: [config-missing, recorded-start-failure]
   subject: ConfigMaps and Secrets
-  reason: They have the keys that a pod reads. Their data is never read.
+  reason: They have the keys that a pod reads, unless their manifest in the release lacks one. Keys in the cluster are never read.
 - entries: PodSpec.priorityClassName
   class: checked
   by: [priority-class-missing]
@@ -274,9 +274,9 @@ pod fields:
   reason: Their data source and VolumeAttributesClass exist, and provisioning succeeds.
 - entries: Container.image ImageVolumeSource.reference SecurityProfileOCI.ref PodSpec.imagePullSecrets
   class: assumed
-  by: [recorded-start-failure]
+  by: [pod-cannot-start, recorded-start-failure]
   subject: Images
-  reason: They exist, and the node can pull them with the pod's `imagePullSecrets`.
+  reason: An image with a valid name exists, and the node can pull it with the pod's `imagePullSecrets`.
 - entries: >-
     CSIVolumeSource.{driver,nodePublishSecretRef,volumeAttributes} FlexVolumeSource.{driver,secretRef}
     AzureFileVolumeSource.{secretName,shareName} CephFSVolumeSource.secretRef CinderVolumeSource.{secretRef,volumeID}
@@ -287,9 +287,9 @@ pod fields:
     FCVolumeSource.{targetWWNs,wwids} FlockerVolumeSource.{datasetName,datasetUUID} GitRepoVolumeSource.repository
     PhotonPersistentDiskVolumeSource.pdID QuobyteVolumeSource.volume
   class: assumed
-  by: [recorded-start-failure]
+  by: [csi-driver-absent, recorded-start-failure]
   subject: Inline volumes
-  reason: The node can mount them. Their CSI driver, Secret, disk, share or `hostPath` exists.
+  reason: The node can mount them. Their Secret, disk, share or `hostPath` exists, and a CSI driver that the cluster has runs on that node.
 - entries: ClusterTrustBundleProjection.{name,signerName,labelSelector} PodCertificateProjection.signerName
   class: assumed
   by: [recorded-start-failure]

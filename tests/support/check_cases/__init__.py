@@ -1,6 +1,6 @@
 """Inputs that make each check report, and near misses that must not."""
 
-from tests.support.check_cases import admission, controllers, disruptions, nodes, pools, records, releases
+from tests.support.check_cases import admission, controllers, disruptions, nodes, pools, records, releases, starts
 
 CASES = (
     admission.CASES
@@ -10,5 +10,6 @@ CASES = (
     | pools.CASES
     | records.CASES
     | releases.CASES
+    | starts.CASES
 )
 """By check id and name: the weights of the expected findings, and the case."""

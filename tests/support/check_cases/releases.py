@@ -30,6 +30,7 @@ from tests.support.check_cases.common import (
     hook,
     simulate,
 )
+from tests.support.check_cases.starts import MISSING_KEYS
 from tests.support.check_clusters import app, running
 
 CASES = {}
@@ -185,6 +186,7 @@ CASES["config-missing"] = {
     "test hook needs it": (NOTHING, simulate([WEB, hook(job(pod=CONFIGURED), "test")], [ALL_CONFIG_MAPS])),
     "replacement": (BLOCKER, drain([ALL_CONFIG_MAPS, *app("web", "a1", pod=CONFIGURED)])),
     "pruned": (BLOCKER, pruning(SETTINGS, [web(**CONFIGURED)], app("web", "a1", pod=CONFIGURED))),
+    **MISSING_KEYS,
 }
 
 SANDBOX = m.manifest("node.k8s.io/v1", "RuntimeClass", "sandbox", handler="runsc")

@@ -1,0 +1,98 @@
+"""Check the keys that new pods read from the ConfigMaps and Secrets of their own release.
+
+Snapshots store no keys, so nothing is known about the objects that only the cluster has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from kschedctl.admission.validation.field import Field
+from kschedctl.apiserver.object_names import ClusterNames
+from kschedctl.findings.checks.references import CONFIG_MISSING
+from kschedctl.findings.finding import Finding, blocker_if
+from kschedctl.findings.registry import runs_on
+from kschedctl.findings.requested_pods import RequestedPod, requested_pods
+from kschedctl.findings.subjects import CreatedPods
+from kschedctl.findings.wording import title_of
+from kschedctl.objects.json_patch import pointer_tokens
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.references import IN_EVERY_NAMESPACE, RequiredKey, required_keys
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.similar_names import closest_name
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
+
+_KINDS: Final = ("ConfigMap", "Secret")
+
+_KeysByObject = dict[WorkloadKey, set[str]]
+
+
+@runs_on(CreatedPods)
+def missing_keys(created: CreatedPods) -> Iterator[Finding]:
+    """Report the first key of each workload that the manifest of its ConfigMap or Secret lacks."""
+    release = created.session.admission_inputs.release
+    documents = release.raw_input.documents if release.raw_input else ()
+    keys = _keys_by_object((document.data for document in documents), release.namespace)
+    if not keys:
+        return
+    base_keys = _keys_by_object(release.base_documents, release.namespace)
+    reported = set[WorkloadKey]()
+    for requested in created.cached(requested_pods):
+        spec = requested.pod.spec
+        for required in required_keys(spec.written) if isinstance(spec, ManifestPodSpec) else ():
+            source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
+            # An object without any data is a placeholder that a controller or a hook fills.
+            if not keys.get(source) or required.key in keys[source] or requested.workload in reported:
+                continue
+            is_removed = required.key in base_keys.get(source, ())
+            if requested.is_needed or is_removed:
+                reported.add(requested.workload)
+                yield _finding(created, requested, required, keys[source], is_removed=is_removed)
+
+
+def _keys_by_object(documents: Iterable[Mapping[str, Any]], default_namespace: str) -> _KeysByObject:
+    """Return the keys of each ConfigMap and Secret. A hook and an ordinary manifest may both define one."""
+    keys: _KeysByObject = {}
+    for document in documents:
+        if document.get("apiVersion") == "v1" and document.get("kind") in _KINDS:
+            fields = Field("", document)
+            namespace = fields.at("metadata.namespace").text or default_namespace
+            source = WorkloadKey(document["kind"], namespace, fields.at("metadata.name").text)
+            names = (*fields["data"].mapping, *fields["binaryData"].mapping)
+            keys.setdefault(source, set()).update(str(name) for name in names if name != "")
+    return keys
+
+
+def _is_new(source: WorkloadKey, created: CreatedPods) -> bool:
+    """Return whether the cluster is known to lack an object. An existing one keeps the keys that others have added."""
+    names = created.session.admission_inputs.cluster.cached(ClusterNames)
+    listed = names.listed(source.namespace)
+    is_whole_list = IN_EVERY_NAMESPACE.get(source.kind) in listed and not names.is_redacted
+    return is_whole_list and f"{source.kind}/{source.name}" not in listed
+
+
+def _finding(
+    created: CreatedPods, requested: RequestedPod, required: RequiredKey, present_keys: set[str], *, is_removed: bool
+) -> Finding:
+    workload = requested.workload
+    source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
+    is_certain = requested.is_needed and (is_removed or _is_new(source, created))
+    flaw = "which this change removes" if is_removed else "whose manifest lacks it"
+    evidence = ["A new pod does not start without it."]
+    if similar_key := closest_name(required.key, sorted(present_keys)):
+        evidence.append(f"The closest key is {similar_key}.")
+    if not (is_certain or is_removed):
+        evidence.append(f"The {source.kind} in the cluster may have further keys that someone else has added.")
+    path = (*template_path(workload.kind), *pointer_tokens(required.path))
+    return CONFIG_MISSING.finding(
+        f"{title_of(workload)} reads the key {required.key} of {source.kind} {source.name}, {flaw}",
+        [source],
+        evidence=evidence,
+        next_step=f"Correct the key in the pod template, or add it to {title_of(source)}",
+        weight=blocker_if(is_certain),
+        place=created.session.admission_inputs.release.locate_field(workload, path),
+        blocks=[workload] if is_certain else (),
+        settings=[Setting(path=required.path, value=required.key)],
+    )
