@@ -79,7 +79,7 @@ class StartRule:
         node = self._records.store.find(Node, pod.spec.node_name)
         if node is not None and node.is_down:
             return False
-        was_held_up = self._records.start_failure(pod) is not None
+        was_held_up = self._records.start_failure(pod) is not None or self._waited_for_volume(pod)
         return (was_held_up or self._is_young(pod)) and self.revision_works(pod)
 
     def revision_works(self, pod: Pod) -> bool:
@@ -120,8 +120,15 @@ class StartRule:
     def _waited_for_other_pod(self, pod: Pod, record: Record) -> bool:
         """Return whether a failure is explained by a pod of the input that had the same volume on another node."""
         is_silent = record.reason in (*STARTING_REASONS, "Pending")
-        if not (is_silent or is_attached_elsewhere(record.reason, record.message)):
-            return False
+        may_lack_volume = is_silent or is_attached_elsewhere(record.reason, record.message)
+        return may_lack_volume and self._volume_was_elsewhere(pod)
+
+    def _waited_for_volume(self, pod: Pod) -> bool:
+        """Return whether a Pending pod waited for its volume. That needs no Event, nor the time of the input."""
+        return pod.status.phase == "Pending" and self._volume_was_elsewhere(pod)
+
+    def _volume_was_elsewhere(self, pod: Pod) -> bool:
+        """Return whether a running pod of the input had one of a pod's exclusive volumes on another node."""
         claims = [pvc for pvc in self._records.pvcs_of(pod) if self._claim_users.is_exclusive(pvc)]
         claim_names = {pvc.name for pvc in claims}
         for other in self._loaded_records.store.pods_in(pod.namespace) if claims else ():
@@ -133,7 +140,7 @@ class StartRule:
     def _shows_broken_revision(self, unready_pod: Pod) -> bool:
         if (record := self._loaded_records.start_failure(unready_pod)) is not None:
             return not self._is_reason_gone(unready_pod, record)
-        return not self._is_young(unready_pod)
+        return not (self._is_young(unready_pod) or self._waited_for_volume(unready_pod))
 
     def _is_young(self, pod: Pod) -> bool:
         """Return whether a pod may simply need more time to start, or to pass its readiness probe."""

@@ -8,6 +8,7 @@ from tests.support import recorded_states as s
 GATE = "gate -f m.json -c c.json --no-fixes"
 SAME = m.deployment("web", 1, s.SPEC)
 CORRECTED = m.deployment("web", 1, m.pod_spec(100, image="example.com/web:2"))
+CORRECTED_CONTAINERS = CORRECTED["spec"]["template"]["spec"]["containers"]
 
 
 def cluster(**fields):
@@ -81,3 +82,30 @@ def test_old_pod_is_traced_to_the_template_that_has_its_setting(ask, selector, o
     _, old = s.deployment("web", spec=m.pod_spec(100, nodeSelector={"pool": "gone"}))
     _, report = ask("explain -c c.json --no-fixes", c=[*s.BASE, web, old, s.unschedulable("web-1", old)])
     assert report["blocked"][0]["cause"]["settings"][0]["object"]["kind"] == owner
+
+
+def rollout_that_waits_for_its_disk(nodes, age):
+    """The old pod runs on a1, and the new one waits on a2. No Event says why."""
+    claim = s.pvc("data", volumeName="disk")
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    volume = m.zonal_volume(claim, "a")
+    volume["metadata"]["name"] = "disk"
+    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": True})
+    _, old = s.deployment("web", spec=s.with_pvc("data"))
+    old["metadata"] |= {"name": "web-old", "uid": "web-old"}
+    web, new = s.deployment("web", spec=s.with_pvc("data") | {"containers": CORRECTED_CONTAINERS})
+    for replica_set, template_hash in ((old, "old"), (new, "abc")):
+        replica_set["spec"]["template"]["metadata"]["labels"]["pod-template-hash"] = template_hash
+    pods = [s.pod("web-1", old), s.pod("web-2", new, on="a2", age=age, waiting="ContainerCreating")]
+    return [*nodes, m.storage_class(), driver, claim, volume, web, old, new, *pods]
+
+
+@pytest.mark.parametrize("node", [s.node, m.node], ids=["with heartbeats", "without any clock"])
+@pytest.mark.parametrize("age", [1, 20])
+def test_waiting_pod_starts_once_the_old_pod_releases_the_disk(ask, node, age):
+    objects = rollout_that_waits_for_its_disk([node("a1"), node("a2")], age)
+    recreate = '--strategic-patch shop/deploy/web={"spec":{"strategy":{"type":"Recreate"}}}'
+
+    exit_codes = [ask(f"simulate -c c.json --no-fixes {change}", c=objects)[0] for change in ("", recreate)]
+
+    assert exit_codes == [1, 0]
