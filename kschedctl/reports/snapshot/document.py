@@ -48,11 +48,13 @@ def _info_document(report: SnapshotInfo, now: datetime | None) -> ReportDocument
 
 def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
     pods = report.pods
-    pods_by_state = f"{pods.on_nodes} on nodes, {pods.pending} pending, {pods.finished} finished"
-    yield FactList.from_pairs(
-        (kind.resource, f"{kind.count}  {pods_by_state}" if kind.resource == "pods" else str(kind.count))
-        for kind in report.objects
-    )
+    pods_by_state = f"{pods.on_nodes:,} on nodes, {pods.pending:,} pending, {pods.finished:,} finished"
+    yield FactList.from_pairs([("pods", pods_by_state)])
+    if report.objects:
+        counts = TableBuilder(report.objects)
+        counts.add(Column("objects", CellKind.NAME), lambda kind: kind.resource)
+        counts.add(Column("count", CellKind.NUMBER), lambda kind: kind.count)
+        yield Table(counts.columns, counts.rows, limits=UNLIMITED)
     if report.resources:
         table = TableBuilder(report.resources)
         table.add(Column("resource", CellKind.NAME), lambda total: total.resource)
