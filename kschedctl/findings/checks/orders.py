@@ -70,7 +70,11 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
     total = len(comparison.orders)
     failure = comparison.failure
     open_classes = list(failure.result.api_state.immediate_volumes.open_classes) if failure.result else []
-    subject = f"{comparison.question.title} succeeds" if comparison.question.title else "the pods fit"
+    # If every pod has a node, the run has failed another expectation, such as a limit on new nodes.
+    lacks_pods = failure.result is None or not failure.result.succeeds
+    subject = "the pods fit" if lacks_pods else "it passes"
+    if comparison.question.title:
+        subject = f"{comparison.question.title} succeeds"
     tally = f"{subject} in {total - len(comparison.failed_orders)} of {total} simulated runs"
     evidence = [as_sentence(f"In another run, {failure.problem}")]
     if open_classes:
@@ -82,6 +86,8 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
     else:
         message = f"depending on timing, {tally}"
         next_step = "" if comparison.spare_runs else f"Run this again with --orders {total} to search for a fix"
+        if not lacks_pods:
+            next_step = "Allow for that outcome in the scenario's expectations, or change the release to rule it out"
     if repeats.fix:
         next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} (tested in all {total} runs)"
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
