@@ -74,6 +74,7 @@ class Remark(Struct, frozen=True):
         stated_change: If the fact gives a field's old and new value, the end of its path, such as `/spec/replicas`.
         requirement: The requirement of the pod that the fact names, so that no other sentence has to name it.
         headline_clause: What the headline adds to the filter's words, if this fact is the other half of the cause.
+        as_evidence: Shorter words than `reason`, for a fact without `text` whose headline gives way to another.
     """
 
     code: str
@@ -89,6 +90,7 @@ class Remark(Struct, frozen=True):
     stated_change: str = ""
     requirement: str = ""
     headline_clause: str = ""
+    as_evidence: str = ""
 
 
 def last_remark_with_hint(remarks: Sequence[Remark]) -> Remark | None:
@@ -236,7 +238,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         yield from self.details()
         for remark in self.remarks:
             # Some remarks have only words for a headline, which serve as evidence here.
-            yield replace(remark, text=remark.text or remark.reason)
+            yield replace(remark, text=remark.text or remark.as_evidence or remark.reason)
 
     def facts_after(self, condition: str) -> Iterator[Remark]:
         """Yield the facts for another cause to quote. The first opens with a `condition`, like "with the old spec"."""

@@ -185,7 +185,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         earlier_remarks = self.remarks[:lead_index]
         for remark in (*lead_evidence, *self.details(), *earlier_remarks):
             if remark is not lead and not self._is_superseded_by_lead(remark):
-                yield replace(remark, text=remark.text or remark.reason, is_aside=self._is_aside(remark))
+                text = remark.text or remark.as_evidence or remark.reason
+                yield replace(remark, text=text, is_aside=self._is_aside(remark))
 
     def _is_aside(self, remark: Remark) -> bool:
         """Return whether the default view should leave out a fact, because it repeats or distracts from the headline.

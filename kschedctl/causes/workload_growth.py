@@ -64,7 +64,8 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
         # `demand` is set if the request comes from a limit, a LimitRange default, or mostly RuntimeClass overhead.
         may_be_pod_size = request_grew or attempt.main.too_large or attempt.origin.demand
         if desired_replicas(versions.old) > 0 and not may_be_pod_size:  # The count alone is the cause.
-            scaling = replace(scaling, text="", reason=f"{scaling.text}, and the nodes run out of {resource}")
+            headline = f"{scaling.text}, and the nodes run out of {resource}"
+            scaling = replace(scaling, text="", reason=headline, as_evidence=scaling.text)
         yield replace(scaling, stated_change="/spec/replicas")
         yield from explanations
     if (request_grew or count_grew) and versions.has_new_template and not attempt.main.too_large:
@@ -76,11 +77,12 @@ def _request_remark(old_request: int, new_request: int, attempt: FailedAttempt) 
     resource = attempt.main.cause.key
     new_text, old_text = format_request(resource, new_request, old_request)
     field = pointer("requests", resource)
+    rise = f"its {resource} request rises from {old_text} to {new_text}"
     if new_request == attempt.main.needs and not attempt.origin.demand:
         nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
         headline = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
-        return Remark("Growth", "", reason=headline, covers_symptom=True, stated_change=field)
-    return Remark("Growth", f"its {resource} request rises from {old_text} to {new_text}", stated_change=field)
+        return Remark("Growth", "", reason=headline, covers_symptom=True, stated_change=field, as_evidence=rise)
+    return Remark("Growth", rise, stated_change=field)
 
 
 def _scaling_remarks(

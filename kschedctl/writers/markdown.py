@@ -122,7 +122,7 @@ def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
     yield from _passages([*first_cause_passages(visible), *further_passages(visible)])
     folded = {
         "more cause": Diagnostic(other_causes=diagnostic.other_causes[_MAX_VISIBLE:]),
-        "more doubt": Diagnostic(doubts=diagnostic.doubts[_MAX_VISIBLE:]),
+        "more caveat": Diagnostic(doubts=diagnostic.doubts[_MAX_VISIBLE:]),
         "note": Diagnostic(notes=diagnostic.notes),
     }
     for noun, rest in folded.items():

@@ -318,9 +318,10 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
 
 
 @pytest.mark.slow(keep=1)
-@pytest.mark.parametrize(("spare", "state"), [(3, "wait for new nodes"), (0, "get stuck")])
+@pytest.mark.parametrize(("spare", "state"), [(3, "have to wait"), (0, "get stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))
-    text = cli.run(*SIMULATE.split()).stdout
-    assert text.startswith(f"✗ The rollout of default/web would {state}")
+    text = cli.run(*SIMULATE.split()).text
+    assert f"rollout of default/web would {state}: " in text
+    assert text.startswith("✗ Until ") is bool(spare)
     assert ("stuck" in text) is (state == "get stuck")

@@ -252,7 +252,7 @@ def test_version_comparison_shows_new_nodes(ask, verb, flag):
     command = f"{verb} r.json -c c.json --kubernetes-version 1.35,1.36 {flag}"
     ask(command, c=cluster(pool()), r=[web()])
     text = " ".join(cli.run(*command.split(), "-o", "wide").stdout.split())
-    assert f"Karpenter {'adds' if flag else 'would add'} 1 node" in text
+    assert f"{'after' if flag else 'Until'} Karpenter adds 1 node" in text
     assert "m5.xlarge node in NodePool general" in text
 
 

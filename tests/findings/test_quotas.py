@@ -21,13 +21,13 @@ def _quota(hard, used=None, **spec):
 @pytest.mark.parametrize(
     ("quota", "told"),
     [
-        pytest.param(_quota({"requests.cpu": "2"}), ("requests.cpu", "1500m of 2"), id="requests"),
-        pytest.param(_quota({"cpu": "2"}), ("cpu", "1500m of 2"), id="the short name"),
-        pytest.param(_quota({"pods": "1"}), ("pods", "1 of 1"), id="pods"),
+        pytest.param(_quota({"requests.cpu": "2"}), ("requests.cpu", "at 2, with 1500m used"), id="requests"),
+        pytest.param(_quota({"cpu": "2"}), ("cpu", "at 2, with 1500m used"), id="the short name"),
+        pytest.param(_quota({"pods": "1"}), ("pods", "1 of 1 pods used"), id="pods"),
         pytest.param(_quota({"requests.cpu": "3"}), None, id="enough"),
         pytest.param(
             _quota({"requests.cpu": "3"}, {"requests.cpu": "2500m"}),
-            ("requests.cpu", "2500m of 3"),
+            ("requests.cpu", "at 3, with 2500m used"),
             id="pods that are not in the input",
         ),
         pytest.param(_quota({"count/services": "0"}), None, id="of other objects"),
@@ -41,8 +41,8 @@ def test_caveat_is_added_only_if_pod_would_exceed_quota(quota, told):
     assert len(result) == (told is not None)
     if told is not None:
         entry, usage = told
-        assert f"exceed {entry} of" in result[0].message
-        assert f"{usage} used" in result[0].evidence[0]
+        assert result[0].settings[0].path == f"/spec/hard/{entry}"
+        assert usage in result[0].message
 
 
 def test_quota_in_another_namespace_is_ignored():

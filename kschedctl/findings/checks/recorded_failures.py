@@ -18,7 +18,7 @@ from kschedctl.findings.subjects import (
     SettledCluster,
     SinglePod,
 )
-from kschedctl.findings.wording import kubectl_on, listed, pods_of, title_of
+from kschedctl.findings.wording import MAX_CLAUSE, kubectl_on, listed, pods_of, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
@@ -405,6 +405,14 @@ def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) 
     return contradiction.stage is Stage.START
 
 
+def _unscheduled_clause(contradiction: Contradiction) -> str:
+    record = contradiction.record
+    quoted = f'the scheduler rejected {pods_of([contradiction.scope], "a pod")} with "{record.message}"'
+    if record.event and record.message and len(quoted) <= MAX_CLAUSE:
+        return quoted
+    return "the cluster leaves pods pending that fit in the simulation"
+
+
 def _finding(
     check: CheckDefinition, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
 ) -> Finding:
@@ -422,7 +430,7 @@ def _finding(
         "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
     }.get(scope.kind) or {
         Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
-        Stage.SCHEDULE: f"the scheduler has rejected {pods_of([scope], 'a pod')} that fits in the simulation",
+        Stage.SCHEDULE: _unscheduled_clause(contradiction),
         Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
     }[contradiction.stage]
     if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then

@@ -139,7 +139,7 @@ def blocked_state(report: Simulation, entry: Blocked) -> str:
         pods_exist = entry.stage == "start" or entry.workload in already_pending_workloads(report)
         if pods_exist and not stuck[0].steps and sentences.rollout_state(report) == "stuck":
             return f"the rollout of {name} is stuck"
-        predicate = "get stuck" if sentences.rollout_state(report) == "stuck" else "wait for new nodes"
+        predicate = "get stuck" if sentences.rollout_state(report) == "stuck" else "have to wait"
         state = f"the rollout of {name} would {predicate}"
     elif entry.stage == "schedule" and entry.workload in already_pending_workloads(report):
         pending = "pending" if is_about_pending_pods(report) else "already pending"

@@ -76,7 +76,7 @@ def _further_panels(diagnostic: Diagnostic) -> Iterator[Markup]:
     """Render the first of the other causes, of the doubts and of the notes, and fold the rest of each."""
     lists = {
         "more cause": Diagnostic(other_causes=diagnostic.other_causes),
-        "more doubt": Diagnostic(doubts=diagnostic.doubts),
+        "more caveat": Diagnostic(doubts=diagnostic.doubts),
         "more note": Diagnostic(notes=diagnostic.notes),
     }
     for noun, statements in lists.items():

@@ -24,7 +24,7 @@ _EVIDENCE_ROWS: Final = 4
 _OUTLINE_ROWS: Final = 5
 _MAX_STATEMENTS: Final = 4
 _MAX_CHARACTERS: Final = 640
-_NOUNS: Final = {paragraphs.OTHER_CAUSE: "cause", paragraphs.DOUBT: "doubt", paragraphs.NOTE: "note"}
+_NOUNS: Final = {paragraphs.OTHER_CAUSE: "cause", paragraphs.DOUBT: "caveat", paragraphs.NOTE: "note"}
 _EDIT_STYLES: Final = {"-": "red", "+": "green"}
 
 
