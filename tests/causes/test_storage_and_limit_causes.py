@@ -38,6 +38,15 @@ def test_unbound_pvc_names_the_near_miss(volume, fact):
     assert "new-class" not in json.dumps(report)
 
 
+@pytest.mark.parametrize(("namespaces", "is_named"), [([], False), (["db"], True), (["db", "ci"], False)])
+def test_missing_pvc_points_to_the_one_namespace_that_has_it(namespaces, is_named):
+    claims = [CLAIM | {"metadata": {"name": "data", "namespace": namespace}} for namespace in namespaces]
+
+    report = result("explain", [m.node("a1"), *claims], m.pod("app", m.pod_spec(100, volumes=DATA)))
+
+    assert ("OtherNamespace" in [fact["code"] for fact in report["cause"]["facts"]]) is is_named
+
+
 def test_matching_static_volume_needs_no_storage_class():
     release = [CLAIM, m.pod("app", m.pod_spec(100, volumes=DATA))]
     assert run("simulate", [*NODE, static_volume()], *release, flags=("-o", "json")).report["verdict"] == "yes"

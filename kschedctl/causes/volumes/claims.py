@@ -105,7 +105,7 @@ def _has_only_empty_terms(volume: PersistentVolume) -> bool:
 def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the PV, selected node or StorageClass that ties a PVC to some nodes."""
     if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
-        yield from missing_claim_origin(cause)
+        yield from missing_claim_origin(cause, objects)
         return
     trace = trace_claim(claim, objects)
     storage_class = trace.storage_class

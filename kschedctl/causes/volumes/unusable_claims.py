@@ -31,7 +31,7 @@ from kschedctl.scheduler.volumes.claims import claim_class_name
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
     """Yield explanations for the PVC that the scheduler's rejection names, the best one first."""
     if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
-        yield from missing_claim_origin(cause)
+        yield from missing_claim_origin(cause, objects)
         return
     origins = (
         _terminating_claim_origin(claim)
@@ -42,14 +42,23 @@ def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) 
     yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
 
 
-def missing_claim_origin(cause: Cause) -> Iterator[Origin]:
+def missing_claim_origin(cause: Cause, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the explanation that a PVC was not found, unless the rejection names no PVC."""
     if cause.name:
         yield Origin(
             clause=f"it mounts PVC {cause.namespace}/{cause.name}, which was not found",
             hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
             commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
+            remarks=tuple(_namesake_remarks(cause.name, objects)),
         )
+
+
+def _namesake_remarks(name: str, objects: ObjectStore) -> Iterator[Remark]:
+    """Name the one other namespace that has a PVC of this name. If several have one, the name is merely common."""
+    namespaces = [claim.namespace for claim in objects.all(PersistentVolumeClaim).values() if claim.name == name]
+    if len(namespaces) == 1:
+        text = f"namespace {namespaces[0]} has a PVC of that name, but a pod can mount only PVCs of its own namespace"
+        yield Remark("OtherNamespace", text)
 
 
 def _terminating_claim_origin(claim: PersistentVolumeClaim) -> Iterator[Origin]:
