@@ -79,7 +79,7 @@ def _screen_blocks(report: Drain) -> Iterator[Block]:
         table = step_table(report.upgrade)
         yield table if report.possible else replace(table, rows=table.rows[-_LAST_STEPS:])
     elif groups := [*sentences.staying_groups(report), *sentences.eviction_groups(report)]:
-        yield _waves_table(sorted(groups, key=lambda group: group.moves))
+        yield _waves_table(report, sorted(groups, key=lambda group: group.moves))
 
 
 def _blocks(report: Drain) -> Iterator[Block]:
@@ -95,7 +95,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
     if report.upgrade:
         yield step_table(report.upgrade)
     elif report.evicted:
-        yield MediaSpecificBlock(_NON_WIDE_MEDIA, lambda: _waves_table(sentences.eviction_groups(report)))
+        yield MediaSpecificBlock(_NON_WIDE_MEDIA, lambda: _waves_table(report, sentences.eviction_groups(report)))
     if report.evicted:
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report))
     if report.timeline is not None:
@@ -104,7 +104,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
         yield from utilization_blocks(report)
 
 
-def _waves_table(eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
+def _waves_table(report: Drain, eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
     """Tabulate evictions by workload, and by wave if some pods have to wait for others."""
     has_pdb_delays = any(eviction_group.delaying_pdbs for eviction_group in eviction_groups)
     has_waves = len({group.wave for group in eviction_groups if group.wave}) > 1
@@ -112,7 +112,11 @@ def _waves_table(eviction_groups: Sequence[sentences.EvictionGroup]) -> Table:
     table.add(Column("wave", CellKind.NUMBER, merge_repeats=True), lambda group: group.wave or "-", when=has_waves)
     table.add(Column("workload", CellKind.NAME_CUT), lambda group: group.workload)
     table.add(Column("pods", CellKind.NUMBER), lambda group: group.pods)
-    table.add(Column("from", CellKind.NAMES, is_detail=True), lambda group: NodeNames(group.origins))
+    table.add(
+        Column("from", CellKind.NAMES, is_detail=True),
+        lambda group: NodeNames(group.origins),
+        when=len(report.nodes) > 1,
+    )
     table.add(Column("to", CellKind.NAMES), lambda group: NodeNames(group.destinations))
     table.add(
         Column("delayed by PDB", CellKind.NAME_CUT), lambda group: ", ".join(group.delaying_pdbs), when=has_pdb_delays
