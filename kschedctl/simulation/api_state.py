@@ -80,7 +80,7 @@ class AppliedWorkload(Struct, frozen=True):
         before: The workload before it was applied, if it existed.
         old: The pods that its rollout had to replace at that time.
         rolls: Whether its template changed, so that a rollout starts.
-        scaled: Whether an autoscaler has scaled it after it was applied.
+        scaled: Whether it was scaled after it was applied.
         template: The template in the manifest. A paused Deployment is stored with that of its pods.
     """
 

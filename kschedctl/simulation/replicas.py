@@ -46,7 +46,7 @@ def scale(
         )
     api_state.put(scaled_workload)
     if (applied_workload := api_state.deployed.get(key)) is not None:
-        api_state.deployed[key] = replace(applied_workload, scaled=applied_workload.scaled or bool(sender))
+        api_state.deployed[key] = replace(applied_workload, scaled=True)
         return
     if not scale_proportionally(api_state, scaled_workload, workload):
         delete_surplus_pods(api_state, scaled_workload)

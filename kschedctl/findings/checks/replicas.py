@@ -27,7 +27,7 @@ REPLICAS_NOT_APPLIED = register(
     "replicas-not-applied",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "A requested replica count or autoscaler bound could not be applied.",
+    "A requested replica count or autoscaler bound could not be applied, or an autoscaler may undo a lower `--scale`.",
     "a replica count was not applied",
     "Set the replicas that you expect in the workload or its autoscaler, and run this again",
 )
@@ -73,6 +73,36 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         for key in sorted(elastic):
             yield REPLICAS_NOT_APPLIED.finding(
                 f"{title_of(key)} keeps its initial size, because its own autoscaler is not simulated"
+            )
+
+
+@runs_on(SettledCluster)
+def scale_downs_that_may_not_last(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the workloads that `--scale` has left with fewer pods than their autoscaler chose for today's load."""
+    from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
+    from kschedctl.whatif.changes.changes import Autoscale, Scale
+
+    changes = settled.result.spec.changes
+    assumes_other_load = any(
+        isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes
+    )
+    if assumes_other_load or not any(isinstance(change, Scale) for change in changes):
+        return
+    api_state = settled.result.api_state
+    for key, bounds in replica_bounds_by_workload(api_state).items():
+        workload = api_state.ownership.workload(key)
+        before = api_state.original.ownership.workload(key)
+        if workload is None or before is None:
+            continue
+        replicas = replica_count(workload) or 0
+        earlier_replicas = min(replica_count(before) or 0, bounds.maximum)
+        if replicas < earlier_replicas and bounds.scales_out and bounds.is_active(replicas):
+            autoscaler = title_of(workload_key(bounds.source))
+            yield REPLICAS_NOT_APPLIED.finding(
+                f"{autoscaler} may scale {title_of(key)} from {replicas} back to {earlier_replicas}",
+                [key],
+                evidence=["It does so unless the load falls, but this result uses the freed capacity."],
+                next_step=f"To keep the lower count, lower the maximum of {autoscaler} too",
             )
 
 

@@ -220,13 +220,6 @@ def replica_bounds_by_workload(api_state: ApiState) -> dict[WorkloadKey, Replica
     return bounds_by_target([*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)])
 
 
-def is_autoscaled(api_state: ApiState, workload: Workload, replicas: int) -> bool:
-    """Return whether an autoscaler would follow the load of a workload that has this many replicas."""
-    bounds_by_workload = replica_bounds_by_workload(api_state)
-    bounds = bounds_by_workload.get(workload_key(workload)) or bounds_by_workload.get(user_facing_key(workload))
-    return bounds is not None and bounds.is_active(replicas)
-
-
 def scale_target(api_state: ApiState, key: WorkloadKey) -> Workload | None:
     """Return the workload with a key. A custom resource is scaled through its ReplicaSet, if it has exactly one."""
     workload = api_state.ownership.workload(key)

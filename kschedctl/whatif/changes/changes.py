@@ -28,7 +28,6 @@ from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import delete_workload
-from kschedctl.simulation.controllers.horizontal_autoscaler import is_autoscaled
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
@@ -277,9 +276,7 @@ class Scale(Change):
                 "scale that instead"
             )
             return
-        is_lower = self.replicas < (replica_count(workload) or 0)
-        # An autoscaler may undo a lower count, so it has its say before any pod is deleted, as after an apply.
-        if is_in_rollout(world, workload) or (is_lower and is_autoscaled(world, workload, self.replicas)):
+        if is_in_rollout(world, workload):
             resume_controller(world, workload)
         scale(world, workload, self.replicas, self.place)
 

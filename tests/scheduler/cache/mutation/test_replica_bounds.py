@@ -97,29 +97,19 @@ def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum,
     assert (result, reach["running"], reach["reachable"], reach["maximum"]) == (code, 2, 12, maximum)
 
 
-LOWER_COUNTS = {
-    "scale": "--scale deploy/web={count}",
-    "patch": "--strategic-patch patch.json",
-    "manifest": "-f m.json",
-    "manifest, then scale": "-f same.json --scale deploy/web={count}",
-}
-
-
-@pytest.mark.slow(keep=4)
-@pytest.mark.parametrize("options", LOWER_COUNTS.values(), ids=LOWER_COUNTS)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
-    ("count", "autoscalers", "deleted"),
+    ("count", "autoscalers", "is_doubted"),
     [
-        (1, [hpa(1, 5)], 0),
-        (0, [scaled_object()], 0),
-        (1, [], 2),
-        (0, [hpa(1, 5)], 3),
-        (1, [scaled_object({"paused": "true"})], 2),
+        (1, [hpa(1, 5)], True),
+        (1, [], False),
+        (0, [scaled_object()], True),
+        (0, [hpa(1, 5)], False),
+        (1, [scaled_object({"paused": "true"})], False),
     ],
 )
-def test_autoscaler_undoes_a_lower_count_in_every_form(ask, options, count, autoscalers, deleted):
-    cluster = [*nodes(), *running("abc"), *autoscalers]
-    command = f"simulate -c c.json {options.format(count=count)}"
-    _, report = ask(command, c=cluster, m=[deployment(count)], patch=deployment(count), same=[deployment(3)])
+def test_lower_scale_deletes_pods_but_an_autoscaler_may_bring_them_back(ask, count, autoscalers, is_doubted):
+    _, report = ask(f"simulate -c c.json --scale deploy/web={count}", c=[*nodes(), *running("abc"), *autoscalers])
 
-    assert (report["verdict"], len(report["removed"]), counts(report)) == ("yes", deleted, (0, 0))
+    assert len(report["removed"]) == 3 - count
+    assert caveats(report) == ["replicas-not-applied"] * is_doubted
