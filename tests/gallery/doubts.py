@@ -226,6 +226,7 @@ _SCALING = {
         [*k.WITHOUT_POOLS, k.zonal_node_class("a"), k.zonal_pool("b")],
         [k.zonal_node_class(), k.web(6, "2")],
     ),
+    "hpa-at-maximum": ask("simulate --right-size vpa", cluster=[*LIVE, cpu_hpa(3, load=60), vpa("web", "200m")]),
     "hpa-load-unknown": ask("gate", [web(1, 250)], [*LIVE, cpu_hpa(10)]),
     "hpa-maximum-reached": ask("simulate --right-size vpa", cluster=[*LIVE, cpu_hpa(2, load=60), vpa("web", "100m")]),
     "right-size-placement": ask(

@@ -212,3 +212,22 @@ def test_right_sizing_does_not_rely_on_the_maximum_of_an_hpa(maximum, codes):
     objects = [*nodes(), *app("web", "a1", "b1", cpu=1000), hpa(maxReplicas=maximum), LOWER]
 
     assert open_findings(Case("simulate --right-size vpa", objects).report()) == codes
+
+
+@pytest.mark.parametrize(
+    ("command", "maximum", "weights"),
+    [
+        ("simulate --right-size vpa", 4, ["unknown"]),
+        ("plan --shrink --right-size vpa", 4, ["unknown"]),
+        ("simulate --right-size vpa", 5, []),
+        ("simulate --grow 100%", 4, []),
+        ("simulate", 4, ["note"]),
+    ],
+)
+def test_lower_request_that_uses_up_an_hpa_is_reported(command, maximum, weights):
+    objects = [*nodes(), *app("web", "a1", "b1", cpu=1000), hpa(maxReplicas=maximum), LOWER]
+    release = [m.deployment("web", 2, m.pod_spec(500))] if command == "simulate" else []
+
+    findings = Case(command, objects, release).report()["findings"]
+
+    assert [finding["weight"] for finding in findings if finding["code"] == "hpa-at-maximum"] == weights

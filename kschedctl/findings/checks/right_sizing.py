@@ -72,6 +72,15 @@ HPA_MAXIMUM_REACHED = register(
     "the HPA of {} cannot meet its target",
     "Raise maxReplicas or the utilization target of the HPA, or keep the request",
 )
+HPA_AT_MAXIMUM = register(
+    "hpa-at-maximum",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A lower request takes an HPA to its maximum, so that it cannot follow a higher load. A note without "
+    "`--right-size`.",
+    "the HPA of {} reaches its maximum",
+    "Raise maxReplicas or the utilization target of the HPA, or keep the request",
+)
 
 
 @runs_on(SettledCluster)
@@ -129,6 +138,14 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
                 "requests"
             )
             yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning), next_step=step)
+        elif _is_used_up_by_requests(api_state, key, demand.replicas, bounds):
+            yield HPA_AT_MAXIMUM.finding(
+                f"with the lower requests, {title_of(key)} needs all {bounds.maximum} replicas that its HPA allows",
+                [key],
+                evidence=["The HPA can then add no pod if the load rises."],
+                weight=unknown_if(bool(api_state.right_sizings)),
+                next_step=f"Raise the maximum of {title_of(workload_key(bounds.source))}, or keep the requests",
+            )
         if replicas >= bounds.maximum:
             continue
         if demand.unknown_loads and is_edited and not is_resized(api_state, key):
@@ -151,6 +168,13 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
             )
     if edited:
         yield from _edits_without_load(settled.result.simulator, edited)
+
+
+def _is_used_up_by_requests(api_state: ApiState, key: WorkloadKey, replicas: int, bounds: ReplicaBounds) -> bool:
+    """Return whether today's load takes an HPA to its maximum. Growth up to the maximum is what an HPA is for."""
+    is_raised = len(api_state.original.descendant_pods(key)) < replicas == bounds.maximum
+    has_other_cause = key in api_state.load_factors or has_edited_autoscaler(api_state, key)
+    return is_raised and not has_other_cause
 
 
 def _edits_without_load(simulator: Simulator, edited: Sequence[tuple[Workload, ReplicaBounds]]) -> Iterator[Finding]:
