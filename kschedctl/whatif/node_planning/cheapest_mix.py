@@ -33,7 +33,12 @@ from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound, meets_requirements
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial, pods_only_for_new_nodes
-from kschedctl.whatif.node_planning.order_margin import SimulatedMix, with_fewer_nodes, with_order_margin
+from kschedctl.whatif.node_planning.order_margin import (
+    SimulatedMix,
+    with_cheaper_nodes,
+    with_fewer_nodes,
+    with_order_margin,
+)
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.node_planning.type_preferences import fewest_types, node_size_ranks
@@ -215,6 +220,8 @@ class _MixSearch:
             firm = with_fewer_nodes(
                 firm, int(cheapest.mix.sum()), self._mixes, self._price_by_column, self._full_problem
             )
+        elif firm and firm is not cheapest:
+            firm = with_cheaper_nodes(firm, self._mixes, self._price_by_column, self._full_problem)
         max_cost = self._requirements.max_cost
         return firm if firm and (max_cost is None or self._full_problem.price @ firm.mix <= max_cost) else None
 

@@ -6,7 +6,7 @@ would multiply their cost. Only the result is repeated, and gets nodes for the p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -23,6 +23,7 @@ _MAX_ROUNDS: Final = 8
 _ADDITIONS_PER_ROUND: Final = 4
 _MERGES_PER_ROUND: Final = 4
 _MAX_SAVING_TRIALS: Final = 16
+_PRICE_TOLERANCE: Final = 1e-9
 
 
 class SimulatedMix(NamedTuple):
@@ -68,14 +69,49 @@ def with_fewer_nodes(
 ) -> SimulatedMix:
     """Replace small nodes with fewer large ones. A margin is added in small nodes, even if only the count matters."""
     while firm.mix.sum() > max(min_nodes, 1):
-        for mix in islice(_merged_mixes(firm.mix, sizes, problem), _MERGES_PER_ROUND):
-            merged = _passing(mix, mixes)
-            if merged and mixes.failing_order(merged.result) is None:
-                firm = merged
-                break
-        else:
+        if (merged := _first_firm(_merged_mixes(firm.mix, sizes, problem), mixes)) is None:
             break
+        firm = merged
     return firm
+
+
+def with_cheaper_nodes(
+    firm: SimulatedMix, mixes: MixSimulator, prices: Floats, problem: PackingProblem
+) -> SimulatedMix:
+    """Replace some nodes with one that has their capacity for less. A margin is added in the cheapest single nodes."""
+    for _ in range(_MAX_ROUNDS):
+        if (cheaper := _first_firm(_cheaper_mixes(firm.mix, prices, problem), mixes)) is None:
+            break
+        firm = cheaper
+    return firm
+
+
+def _first_firm(candidates: Iterable[Ints], mixes: MixSimulator) -> SimulatedMix | None:
+    for mix in islice(candidates, _MERGES_PER_ROUND):
+        simulated = _passing(mix, mixes)
+        if simulated and mixes.failing_order(simulated.result) is None:
+            return simulated
+    return None
+
+
+def _cheaper_mixes(mix: Ints, prices: Floats, problem: PackingProblem) -> list[Ints]:
+    """Return mixes in which one node replaces others by their scarcest resource, the cheapest first."""
+    total_room = mix @ problem.room
+    scarcest = np.argmax(problem.count @ problem.request / np.where(total_room > 0, total_room, np.inf))
+    sizes = problem.room[:, scarcest]
+    nodes = sorted(np.repeat(np.arange(len(mix)), mix), key=lambda column: sizes[column] / (prices[column] or np.inf))
+    candidates = []
+    for column in np.flatnonzero(remaining_node_allowance(problem, mix) > 0):
+        candidate = mix + (np.arange(len(mix)) == column)
+        size_left = sizes[column]
+        for replaced in nodes:
+            if sizes[replaced] <= size_left:
+                size_left -= sizes[replaced]
+                candidate[replaced] -= 1
+        if prices @ candidate < prices @ mix * (1 - _PRICE_TOLERANCE):
+            candidates.append(candidate)
+    # Of equal prices, the one with the fewest nodes of one type in one zone comes first.
+    return sorted(candidates, key=lambda candidate: (round(float(prices @ candidate), 9), int(candidate.max())))
 
 
 def _merged_mixes(mix: Ints, sizes: Floats, problem: PackingProblem) -> Iterator[Ints]:

@@ -7,6 +7,7 @@ from tests.support.autoscaled_nodes import karpenter
 from tests.support.cases import Case, labeled
 from tests.support.check_clusters import app, nodes
 from tests.support.findings import unknown_codes
+from tests.support.node_pools import shape
 from tests.support.own_formats import catalogue
 
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
@@ -25,6 +26,20 @@ def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, 
     ).report()
 
     assert (report["cost"], report["tightCost"]) == (cost, tight_cost)
+    assert "order-dependent" not in unknown_codes(report)
+
+
+@pytest.mark.all_orders
+@pytest.mark.parametrize(("large_pods", "small_pods", "cost"), [(1, 2, 0.17), (1, 1, 0.1), (2, 3, 0.34)])
+def test_margin_is_bought_in_the_cheapest_node_size(large_pods, small_pods, cost):
+    cluster = [m.node(f"big{index}", cpu=2000) for index in range(large_pods)]
+    cluster += [m.node(f"little{index}", cpu=700) for index in range(small_pods)]
+    release = [m.deployment("large", large_pods, m.pod_spec(1800)), m.deployment("small", small_pods, m.pod_spec(600))]
+    types = catalogue("") | {"shapes": [shape("small", 2, 0.1), shape("large", 4, 0.17)]}
+
+    report = Case("plan --grow 1% --catalogue types.json --orders 10", cluster, release, types=types).report()
+
+    assert report["cost"] == cost
     assert "order-dependent" not in unknown_codes(report)
 
 
