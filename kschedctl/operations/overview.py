@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.errors import InputError, Place
+from kschedctl.findings.checks.decisions import NO_REQUESTS
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
@@ -98,9 +99,9 @@ def _overview(
     caveats: list[Caveat] = []
 
     def check_new_pods(trial: GrowthTrial) -> None:
-        caveats.extend(
-            prepared.checked(SettledCluster(cluster.input, trial, further=Effects(changes=True))).cluster.caveats
-        )
+        checked = prepared.checked(SettledCluster(cluster.input, trial, further=Effects(changes=True)))
+        # Where imagined pods would pile up says nothing about the cluster. The pools count the real ones.
+        caveats.extend(caveat for caveat in checked.cluster.caveats if caveat.code != NO_REQUESTS.id)
 
     pools = pools_of(simulator.session.cluster, simulator.api_state)
     pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)

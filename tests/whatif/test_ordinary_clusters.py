@@ -209,3 +209,14 @@ def test_since_leads_with_the_pool_that_has_changed():
 
     assert [len(pool["workloads"]) for pool in case.report()["since"]["pools"]] == [0, 1]
     assert "Pool apps went from 10% to 25%" in cli.run(*case.arguments, "-q").stdout
+
+
+@pytest.mark.parametrize("options", ["", "--autoscale"])
+def test_imagined_growth_piles_up_no_pods(options):
+    spec = {"containers": [{"name": "app", "image": "example.com/app:1"}]}
+    objects = [*NODES, *WEB, *running(m.deployment("free", 40, spec), *"ab" * 20)]
+
+    report = Case(f"capacity {options}", objects).report()
+
+    assert report["pools"][0]["podsWithoutRequests"]
+    assert "no-requests" not in {finding["code"] for finding in report["findings"]}
