@@ -64,6 +64,18 @@ def test_bad_growth_is_an_error(argument):
     assert not cli.run("simulate", "-c", "cluster.json", f"--grow={argument}", exit_codes=(2,)).stdout
 
 
+@pytest.mark.parametrize(
+    ("selection", "has_pods"),
+    [("shop", True), ("app=web", True), ("none", False), ("app=none", False)],
+)
+def test_hint_tells_fixed_workloads_from_none(selection, has_pods):
+    Case("simulate", [*NODES, *small("web", 1)]).run()
+
+    result = cli.run("simulate", "-c", "cluster.json", f"--grow={selection}=5%", exit_codes=(2,))
+
+    assert ("KIND/NAME" in result.stderr) == has_pods
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "percent", "cause", "resource"),

@@ -128,12 +128,10 @@ class Grow(Change):
             selection = f"namespace/{selection}"
             targets = growing_workloads(api_state, selection)
         if not targets and self.workloads:
-            namespaces = sorted({pod.namespace for pod in api_state.pods} - {_namespace_in(selection)})
-            raise UsageError(
-                f"{self.workloads} selects no workload that grows",
-                hint=did_you_mean(_namespace_in(selection) or selection, namespaces)
-                or "Single replicas, placeholders and stores of a fixed size grow only if named as KIND/NAME.",
+            hint = _selection_hint(
+                api_state, self.workloads, _namespace_in(self.workloads) or _namespace_in(selection)
             )
+            raise UsageError(f"{self.workloads} selects no workload that grows", hint=hint)
         if missing := sorted(set(_missing_workloads(api_state, selection))):
             api_state.ignored_scaling.append(
                 f"the input has only the pods of {format_names(missing)}, which cannot grow"
@@ -237,6 +235,16 @@ def _missing_workloads(api_state: ApiState, selection: str) -> Iterator[str]:
             continue
         if not any(map(api_state.ownership.workload, api_state.ownership.owner_chain(pod))):
             yield str(api_state.workload_of(pod))
+
+
+def _selection_hint(api_state: ApiState, selection: str, namespace: str) -> str:
+    """Tell a selection that matches nothing from one whose workloads do not follow the load."""
+    namespaces = sorted({pod.namespace for pod in api_state.pods})
+    is_selected = _selects(selection)
+    if _is_reference(selection) or namespace in namespaces or any(is_selected(pod.metadata) for pod in api_state.pods):
+        return "Single replicas, placeholders and stores of a fixed size grow only if named as KIND/NAME."
+    known = f"No pod matches it. The namespaces with pods are {format_names(namespaces, 8)}."
+    return did_you_mean(namespace or selection, namespaces) or known
 
 
 def _namespace_in(selection: str) -> str:
