@@ -96,7 +96,7 @@ def _pools_table(pools: Sequence[ResizedPool]) -> Table:
     resources = {name for pool in pools for name, share in pool.requested_before.items() if share}
     for name in sorted(filter(names_accelerator, resources)):
         table.add(Column(name.rpartition("/")[2], CellKind.NUMBER), partial(_shares_text, resource=name))
-    return Table(table.columns, table.rows, row_noun="pool", min_rows=2)
+    return Table(table.columns, table.rows, row_noun="pool", min_rows=1)
 
 
 def _node_counts_text(pool: ResizedPool) -> str:

@@ -70,7 +70,7 @@ def shrink_subject(report: Consolidation) -> ScreenSubject:
     if plan.safety.minimum:
         subject = _without_safe_removals(subject, report, plan.safety.minimum)
         return _with_autoscalers(subject, plan) if report.nodes else subject
-    if report.right_sizing:
+    if report.right_sizing or any(report.survives.values()):  # no autoscaler heeds those, so it is not the subject
         return _with_autoscalers(_without_removals(subject, report), report)
     with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
     return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
@@ -152,8 +152,8 @@ def _with_autoscalers(subject: ScreenSubject, plan: Consolidation) -> ScreenSubj
         return with_scale_down(subject, above_minimum, plan.cluster, is_possible=bool(plan.nodes) or not removes_nodes)
     if not removes_nodes:
         return subject
-    risk = ", as it keeps no spare node" if plan.safety.minimum else ""
-    outlook = f"After the rollout, {scale_down_outlook(above_minimum)} by itself{risk}."
+    risk = ", even spare ones" if plan.safety.minimum else " by itself"
+    outlook = f"After the rollout, {scale_down_outlook(above_minimum)}{risk}."
     return replace(subject, warnings=[*subject.warnings, outlook])
 
 
@@ -162,17 +162,19 @@ def _price_warnings(report: Consolidation) -> Iterator[str]:
         yield f"The costs leave out {join_names(report.unpriced, 2)}, which the catalogue does not price."
 
 
-def _saving_text(report: Consolidation, cost_after: float | None) -> str:
+def _saving_text(report: Consolidation, cost_after: float | None, *, with_total: bool = True) -> str:
     if not report.priced or cost_after is None:
         return ""
-    return f", saving {format_price(report.cost - cost_after)} of {format_price(report.cost)} per hour"
+    total = f" of {format_price(report.cost)} per hour" if with_total else ""
+    return f", saving {format_price(report.cost - cost_after)}{total}"
 
 
 def _minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
     nodes = plural(report.total - minimum.nodes, "node")
     if report.safe_plan and not report.nodes[1:]:  # the report is that of the minimum
         nodes = report.nodes[0].name
-    removal = nodes + _saving_text(report, minimum.cost)
+    headline_has_total = report.safety.as_today and bool(report.nodes)
+    removal = nodes + _saving_text(report, minimum.cost, with_total=not headline_has_total)
     return f"You could remove {removal}, but then {exposure_text(minimum)}."
 
 

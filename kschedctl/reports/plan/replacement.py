@@ -228,12 +228,12 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     is_whole = len(pool.removed) == sum(pool.types_before.values()) > 1
     nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
     first = f"Add the new {'nodes' if pool.options[0].count > 1 else 'node'}, cordon" if report.nodes else "Cordon"
-    others = [change for change in report.changes if not change.startswith("replace-pool")]
-    rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
+    has_other_changes = any(not change.startswith("replace-pool") for change in report.changes)
+    rollouts = "roll out the other changes, " if has_other_changes else ""
     elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
     drained = "one node at a time" if pool.removed[1:] else "it"
     instruction = f"{first} {nodes}, {rollouts}then drain and delete {drained}"
-    price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}."
+    price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}." if pool.moved else "No pod has to move."
     action = StepAction(instruction, [price])
     if report.safety.minimum:
         command = safe_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report.cluster)

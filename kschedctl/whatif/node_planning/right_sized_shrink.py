@@ -115,7 +115,7 @@ def _unevictable_pods(result: ConsolidationResult, requirements: ConsolidationRe
         if node.name in reasons and pool_or_instance_type(node) in pools:
             reason = lower_first(reasons[node.name].text)
             for workload in filter(None, map(workload_by_pod.get, reasons[node.name].pods)):
-                yield f"a new pod of {workload.in_words} may land on a node to be removed, and keep it ({reason})"
+                yield f"a new pod of {workload.full_name} may block a node's removal ({reason})"
 
 
 def _other_orders(session: Session, options: SchedulingOptions, result: ConsolidationResult) -> list[Attempt]:
