@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Container, Iterator
+from functools import lru_cache
 
 import msgspec
 from msgspec.structs import replace
@@ -64,6 +65,7 @@ def template_hash(template: PodTemplateSpec) -> str:
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in checksum_digits)
 
 
+@lru_cache(4096)  # each trial draws the same names again
 def _suffix(suffix_number: int) -> str:
     suffix_letters = []
     for _ in range(_SUFFIX_LENGTH):

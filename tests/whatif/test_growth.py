@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.whatif.growth.search import GrowthSearch
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, container, gate, labeled, patched
@@ -214,3 +215,13 @@ def test_commands_agree_on_growth(sample_size):
         assert Case(f"simulate --grow {growth['percent']}%", cluster).report()["verdict"] == "yes", seed
         assert gate({"growth": f"{growth['limit']['percent']}%"}, cluster).report()["verdict"] != "yes", seed
     assert len(percentages) > 1
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(("maximum", "cpu"), [(20, 10), (20, 380), (20, 410), (12, 10), (23, 340)])
+def test_starting_below_the_maximum_of_an_hpa_changes_no_figure(maximum, cpu, monkeypatch):
+    case = Case("capacity", [*NODES, *app("web", *"ab" * 4, "a", cpu=cpu), *small("api", 30), hpa(1, maximum)])
+    with_shortcut = case.report()
+    monkeypatch.setattr(GrowthSearch, "_first_excess", lambda *_: None)
+
+    assert case.report() == with_shortcut

@@ -299,6 +299,12 @@ class GrowthSearch(Generic[T]):
         is_cheap = self._cycles(scope, failing) <= _CYCLES_FOR_ORDERS and self._spare_cycles > 0
         if not (is_cheap or is_required or estimate.percent <= fitting):
             return estimate
+        # If an autoscaler's maximum ends the step that failed, the growth just below it is the likely answer.
+        excess = self._first_excess(scope, range(candidate + 1, failing)) if is_cheap else None
+        if excess is not None and (at_maximum := self._try_orders(scope, excess, stops_at_failure=True)):
+            obstacle = at_maximum
+            failing = excess
+            candidate = excess - 1
         while failing - fitting > (1 if is_cheap else max(_STEP, fitting // 10)):
             lowest, highest = self._same_replicas(candidate, fitting, failing)
             if new_obstacle := self._try_orders(scope, lowest, stops_at_failure=is_cheap):
@@ -316,6 +322,13 @@ class GrowthSearch(Generic[T]):
         if is_cheap and obstacle is not None and not obstacle.depends_on_order:
             obstacle = self._try_orders(scope, failing) or replace(obstacle, depends_on_order=True)
         return GrowthRange(min(fitting, failing - 1), obstacle)
+
+    def _first_excess(self, scope: _Scope, percentages: range) -> int | None:
+        """Return the least growth at which a workload needs more replicas than its autoscaler allows."""
+        for percent in percentages:
+            if any(own.key in scope.workloads and own.exceeds_bounds(share) for own, share in self._demands(percent)):
+                return percent
+        return None
 
     def _demands(self, percent: int) -> Demands:
         """A workload that is blocked, or whose pools are full, would only add more pending pods."""
