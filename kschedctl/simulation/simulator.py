@@ -6,7 +6,6 @@ import gc
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import cached_property
-from itertools import cycle
 from typing import Final
 
 from msgspec.structs import replace
@@ -37,7 +36,26 @@ from kschedctl.workloads import WorkloadKey
 
 _MAX_ROUNDS: Final = 10_000
 """Rounds after which controllers are considered to be in a loop, in addition to two for each pod."""
-_FORKS_UNTIL_COLLECTION: Final = cycle(range(127, -1, -1))
+_FORKS_PER_COLLECTION: Final = 128
+_NODES_OF_FULL_FORK: Final = 60
+"""A fork of a smaller cluster leaves less garbage, and counts for less."""
+_MIN_FORK_SHARE: Final = 0.25
+
+
+class _ForkGarbage:
+    """Collects now and then, since forks hold arrays in reference cycles, and the CLI defers automatic collection."""
+
+    def __init__(self) -> None:
+        self._forks = 0.0
+
+    def add(self, node_count: int) -> None:
+        self._forks += min(max(node_count / _NODES_OF_FULL_FORK, _MIN_FORK_SHARE), 1)
+        if self._forks >= _FORKS_PER_COLLECTION:
+            self._forks = 0
+            gc.collect(0)
+
+
+_FORK_GARBAGE: Final = _ForkGarbage()
 
 
 class Simulator:
@@ -269,8 +287,7 @@ class Simulator:
                 self.__dict__ = {**vars(fork), "_kept": self._kept}
             else:
                 cluster.undo_to(undo_mark)
-            if not next(_FORKS_UNTIL_COLLECTION):
-                gc.collect(0)  # forks hold arrays in reference cycles, and the CLI defers automatic collection
+            _FORK_GARBAGE.add(cluster.nodes.count)
 
     def keep(self) -> None:
         """Make the enclosing simulator continue from this fork, with the fork's history."""

@@ -85,7 +85,9 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
     for replica_set in sorted(owned, key=lambda replica_set: replica_set.spec.replicas == 0):
         if is_same_template(template, live := replica_set.spec.template):
             # Annotations may differ even so, and they control sidecar injection.
-            live = replace(live, metadata=replace(live.metadata, annotations=template.metadata.annotations))
+            # An unchanged template stays the same object, by which admission finds its earlier answer.
+            if live.metadata.annotations != template.metadata.annotations:
+                live = replace(live, metadata=replace(live.metadata, annotations=template.metadata.annotations))
             if type(template.spec) is not PodSpec:  # it has the fields that the input lacks, which admission reads
                 live = replace(template, metadata=live.metadata, kschedctl_digest=live.kschedctl_digest)
             spec = replace(replica_set.spec, replicas=deployment.spec.replicas, template=live)

@@ -409,7 +409,7 @@ class GrowthSearch(Generic[T]):
         """Return what a trial, or a node loss after it, blocks. A `known` obstacle saves the diagnosis."""
         if keys := sorted(key for key in trial.affected_workloads if key in workloads):
             return known or GrowthObstacle(percent, keys, self._diagnose(trial, keys[0]))
-        is_safe = SpareNodes(trial.simulator, needs_slack=False).covers_failure
+        is_safe = SpareNodes(trial.simulator).covers_failure
         # A loss that has failed at another growth is the most likely to fail again.
         for node in sorted(lost_nodes, key=lambda node: node not in self._fatal_nodes):
             if lost_nodes[1:] and is_safe([node], mode=self._fail_mode):
