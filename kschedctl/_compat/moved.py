@@ -344,6 +344,7 @@ MOVED: Final = {
     "whatif.replicas:Ask": "whatif.changes.replicas:ReplicaSource",
     "whatif.replicas:has_claims_of_its_own": "whatif.changes.replicas:needs_own_claims",
     "whatif.replicas:more_pods": "whatif.changes.replicas:create_extra_replicas",
+    "whatif.risks.effects:RiskEvent": "whatif.risks.effects:DisruptionKind",
     "whatif.rolling_deployment": "whatif.updates.rolling_deployment",
     "whatif.rolling_update": "whatif.updates.rolling_update",
     "whatif.rolling_update:ON_DELETE": "simulation.controllers.rollout:ON_DELETE_REASON",

@@ -250,7 +250,7 @@ def blocked_by_loss(
     loss = Disruption.loss_of(failed, settled.api_state, fail_mode)
     with loss.trial(settled.simulator, Inspector(keep_node_results=False).inspect) as result:
         add_causes(result, cluster)
-        return [replace(entry, during=loss.event.value) for entry in blocked_pods(pending_first(result.unscheduled))]
+        return [replace(entry, during=loss.kind.value) for entry in blocked_pods(pending_first(result.unscheduled))]
 
 
 def as_unschedulable(found: Iterable[BlockedWorkload]) -> Iterator[BlockedWorkload]:

@@ -19,7 +19,7 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
@@ -41,7 +41,7 @@ def with_drain_advice(
     upgrade = upgrade_expectation if check_result.upgrade else None
     settled = simulation_result.simulator
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
-        drain = Disruption(RiskEvent.DRAIN, nodes)
+        drain = Disruption(DisruptionKind.DRAIN, nodes)
         trial = (
             _failed_upgrade(simulation_result, upgrade) if upgrade else drain.trial(settled, settled.reporting.inspect)
         )

@@ -49,7 +49,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.simulate import simulate
 from kschedctl.workloads import WorkloadKey
@@ -110,7 +110,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         return is_match and question.namespace in (None, key.namespace)
 
     def minds_node_loss(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
-        return RiskEvent.NODE_LOSS not in _accepted_events(key, objects, SILENT)
+        return DisruptionKind.NODE_LOSS not in _accepted_kinds(key, objects, SILENT)
 
     cluster = _with_unrelated_pods(cluster, selects)
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
@@ -176,8 +176,8 @@ def _ranked_risks(
     question: CheckQuestion,
     observer: Observer,
 ) -> list[_RiskRow]:
-    """Simulate all events, and return the risks with their root causes, the worst first."""
-    found_risks = list(risks.find(RiskEvent, observer))
+    """Simulate all disruptions, and return the risks with their root causes, the worst first."""
+    found_risks = list(risks.find(DisruptionKind, observer))
     found_risks += _shortfall_risks(shortfalls, found_risks, stuck)
     rows = ((_risk_report(risk, risks, question, observer), risk) for risk in _traced(found_risks, risks))
     return sorted(rows, key=_rank)
@@ -197,7 +197,7 @@ def _check_report(
         cluster=_cluster_summary(header.cluster, risks, question, shortfalls, rows),
         fail_on=question.fail_on,
         fail_mode=risks.fail_mode,
-        events=[event for event in RiskEvent if risks.search.has_trials(event)],
+        events=[kind for kind in DisruptionKind if risks.search.has_trials(kind)],
         workloads=[
             CheckedWorkload(
                 workload=named(key),
@@ -253,14 +253,14 @@ def _shortfall_risks(
     reports: Iterable[Explanation], found_risks: Iterable[FoundRisk], workloads: StuckWorkloads
 ) -> Iterator[FoundRisk]:
     """Yield a risk for each workload that lacks pods for a reason other than the scheduler."""
-    stuck = {risk.workload for risk in found_risks if risk.event is RiskEvent.NOW}
+    stuck = {risk.workload for risk in found_risks if risk.kind is DisruptionKind.NOW}
     for report in sorted(
         reports, key=lambda report: bool(report.shortfall and report.shortfall.blocked_by.code in CONSEQUENCES)
     ):
         if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
             stuck.add(key)
             entry = workloads.entry(shortfall)
-            impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, entry)
+            impact = RiskImpact(key, Disruption(DisruptionKind.NOW), RiskEffect.STUCK, shortfall.ready, entry)
             yield FoundRisk([impact], entry, shortfall.blocked_by.code in _QUEUED_CODES, shortfall.blocked_by.message)
 
 
@@ -277,7 +277,7 @@ def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[Found
     from kschedctl.causes.blocked import blocked_workloads  # a healthy cluster needs neither
     from kschedctl.operations.blocked import blocked_cluster
 
-    entries = (replace(risk.blocked, during=risk.event.value) for risk in unexpected)
+    entries = (replace(risk.blocked, during=risk.kind.value) for risk in unexpected)
     traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
     entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
     return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found_risks])
@@ -304,17 +304,17 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
     workload = named(risk.workload)
     worst = risk.impacts[0]
     ranks = question.baseline.worst_ranks if question.baseline else {}
-    earlier_rank = ranks.get((workload, risk.event), ranks.get((named(risks.former_key(risk.workload)), risk.event)))
+    earlier_rank = ranks.get((workload, risk.kind), ranks.get((named(risks.former_key(risk.workload)), risk.kind)))
     return WorkloadRisk(
         workload=workload,
-        event=risk.event,
+        event=risk.kind,
         effect=risk.effect,
         targets=risk.targets,
         running=worst.running,
         desired=risks.desired(risk.workload),
         likelihood=worst.likelihood,
         expected=risk.is_expected,
-        accepted=risk.event in _accepted_events(risk.workload, risks.objects_of(risk.workload), observer),
+        accepted=risk.kind in _accepted_kinds(risk.workload, risks.objects_of(risk.workload), observer),
         known=earlier_rank is not None and earlier_rank <= risk.effect.rank,
         cause=blocked_report(risk.blocked).cause,
         group=0,
@@ -322,19 +322,19 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
     )
 
 
-def _accepted_events(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:
+def _accepted_kinds(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:
     values = (obj.metadata.annotations.get(ACCEPT_RISKS, "") for obj in objects)
     names = {name.strip() for value in values for name in value.split(",")} - {""}
-    if unknown := sorted(names - {"all", *RiskEvent}):
+    if unknown := sorted(names - {"all", *DisruptionKind}):
         observer.warning(
-            f"{key}: {ACCEPT_RISKS} has the unknown event {unknown[0]!r}; use {', '.join(RiskEvent)} or all"
+            f"{key}: {ACCEPT_RISKS} has the unknown event {unknown[0]!r}; use {', '.join(DisruptionKind)} or all"
         )
-    return set(RiskEvent) if "all" in names else names
+    return set(DisruptionKind) if "all" in names else names
 
 
 def _rank(row: _RiskRow) -> tuple[object, ...]:
     risk = row[0]
-    order = list(RiskEvent).index(risk.event)
+    order = list(DisruptionKind).index(risk.event)
     return not risk.is_open, risk.expected, risk.likelihood == "possible", risk.effect.rank, order, -risk.desired
 
 
@@ -342,7 +342,7 @@ def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
     """Order the causes. Of those that fail the check, and of the others, a wrong setting comes before a shortage."""
     worst, found_risk = row
     is_mild = worst.effect.rank > question.fail_on.rank
-    lacks_spare_nodes = found_risk.is_shortage and worst.event is not RiskEvent.NOW
+    lacks_spare_nodes = found_risk.is_shortage and worst.event is not DisruptionKind.NOW
     return not worst.is_open, worst.expected, worst.likelihood == "possible", is_mild, lacks_spare_nodes
 
 

@@ -39,7 +39,7 @@ from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
 from kschedctl.workloads import WorkloadKey
@@ -132,7 +132,7 @@ def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: Sim
     for target in targets:
         with suppress(UsageError):  # a later change removes these nodes
             nodes += (node.name for node in find_nodes_to_drain(cluster, target))
-    return Disruption(RiskEvent.DRAIN, tuple(dict.fromkeys(nodes))).after_changes(session, options, spec)
+    return Disruption(DisruptionKind.DRAIN, tuple(dict.fromkeys(nodes))).after_changes(session, options, spec)
 
 
 class Advice:

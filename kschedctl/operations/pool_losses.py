@@ -25,7 +25,7 @@ from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.growth.placeholders import harmed_workloads
 from kschedctl.whatif.growth.pools import MeasuredPool
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 
 _MAX_NODES: Final = 30
@@ -109,7 +109,7 @@ class PoolLosses:
         return []
 
     def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
-        loss = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode)
+        loss = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode)
         with self._simulator.fork() as fork:
             api_state = fork.api_state
             api_state.order = EventOrder(seed)

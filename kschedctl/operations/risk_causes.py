@@ -40,7 +40,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_rea
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.scenarios.baseline import blocking_reasons, by_workload
 from kschedctl.whatif.simulate import SimulationResult
@@ -96,7 +96,7 @@ class Diagnoser:
         signatures = {
             key: (
                 key,
-                disruption.event,
+                disruption.kind,
                 *(_signature(pod) for pod in pods.get(key, ())[:1]),
                 evictions.get(key) is None,
             )
@@ -163,7 +163,9 @@ def blocked_by_growth(
 ) -> list[BlockedWorkload]:
     """Diagnose some workloads at the end of a trial with more replicas. Those that cannot be evaluated are omitted."""
     unscaled = result.unscaled if isinstance(result, GrowthTrial) else {}
-    entries = Diagnoser(cluster, {})(Disruption(RiskEvent.NOW), result, [key for key in keys if key not in unscaled])
+    entries = Diagnoser(cluster, {})(
+        Disruption(DisruptionKind.NOW), result, [key for key in keys if key not in unscaled]
+    )
     for key in (key for key in keys if key in unscaled):
         entries[key] = cause_of_reason(replace(unscaled[key], text=unscaled[key].message), key).entry()
     return [replace(entry, during="growth") for entry in entries.values()]
@@ -243,13 +245,13 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
         return not pods[1:] or pods[0].spec.restart_policy in ("Never", "OnFailure")
     if impact.obstacle.cause.code == JOB_FAILS.id:  # its owner chose not to have it retried
         return True
-    event = impact.disruption.event
+    kind = impact.disruption.kind
     confined_by = confining_code(impact.obstacle)
-    if not confined_by or event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN, RiskEvent.ZONE_LOSS):
+    if not confined_by or kind not in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN, DisruptionKind.ZONE_LOSS):
         return False
     if sample and not pods[1:] and _is_meant_for_only_control_plane_node(sample, store):
         return True
-    if event is RiskEvent.ZONE_LOSS:
+    if kind is DisruptionKind.ZONE_LOSS:
         # Its other pods run in the remaining zones, so a cordon or taint there came later.
         is_kept_out = confined_by in (CauseCode.CORDONED, CauseCode.UNTOLERATED_TAINT)
         return (impact.effect is RiskEffect.DEGRADED and not is_kept_out) or not pods[1:]

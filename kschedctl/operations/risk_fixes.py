@@ -29,7 +29,7 @@ from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.search import affected_workloads
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -43,19 +43,19 @@ _NEW_PODS: Final = FailedSimulation(Question(), lambda pod: not pod.was_pending)
 
 @best_effort
 def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix]:
-    """Return the fixes with which the workloads of a group no longer have its cause, in any of its events."""
-    group = sorted(group, key=lambda risk: list(RiskEvent).index(risk.event))
-    event = group[0].event
+    """Return the fixes with which the workloads of a group no longer have its cause, in any of its disruptions."""
+    group = sorted(group, key=lambda risk: list(DisruptionKind).index(risk.kind))
+    kind = group[0].kind
     code = group[0].blocked.cause.code
     if isinstance(cause := group[0].blocked.cause, ReplicasTogether):
         return _spread_fixes(risks, group, cause.topology_key)
     if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
         return []
-    if event is RiskEvent.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
+    if kind is DisruptionKind.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
         return []  # only giving up the data would help
     cluster = risks.cluster
     keys = {risk.workload for risk in group}
-    if event is RiskEvent.NOW and not group[0].cycles:  # the cluster has recorded a refusal
+    if kind is DisruptionKind.NOW and not group[0].cycles:  # the cluster has recorded a refusal
         return fixes_for_all(cluster, (), sorted(keys))
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
 
@@ -68,15 +68,15 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         )
 
     worst = group[0].impacts[0].disruption
-    main = simulation_of(replace(worst, targets=()) if event is RiskEvent.POD_DELETION else worst)
+    main = simulation_of(replace(worst, targets=()) if kind is DisruptionKind.POD_DELETION else worst)
 
     def has_cause(risk: FoundRisk) -> bool:
         """If nodes are gone, the scheduler can have the same reason because of that."""
-        is_comparable = risk.event is RiskEvent.ROLLOUT or not risk.blocked.reasons
+        is_comparable = risk.kind is DisruptionKind.ROLLOUT or not risk.blocked.reasons
         return is_comparable and risk.blocked.cause.code == code
 
-    events = dict.fromkeys(
-        risk.event for risk in group if risk.event in (event, RiskEvent.ROLLOUT) or not group[0].blocked.reasons
+    kinds = dict.fromkeys(
+        risk.kind for risk in group if risk.kind in (kind, DisruptionKind.ROLLOUT) or not group[0].blocked.reasons
     )
 
     def find_failures(result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
@@ -89,9 +89,9 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
         failing = dict.fromkeys(
             impact.disruption
-            for risk in changed.find(events)
+            for risk in changed.find(kinds)
             for impact in risk.impacts
-            if impact.obstacle and not risk.is_expected and (risk.event is event or has_cause(risk))
+            if impact.obstacle and not risk.is_expected and (risk.kind is kind or has_cause(risk))
         )
         # A node that a step has added may have another name next time.
         repeatable = [
@@ -109,7 +109,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
-    find_failures_cycles = _disruption_count(group, event) * len(first.tasks)
+    find_failures_cycles = _disruption_count(group, kind) * len(first.tasks)
     return Advice(prepared, prepared.scheduling, first, main.question, find_failures, find_failures_cycles).fixes
 
 
@@ -117,13 +117,13 @@ def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str
     """Return the targets of a group's risks, or None if any node can affect its workloads."""
     # The loss of a node without their pods hits the workloads only through preemption.
     hosts = {pod.spec.node_name for risk in group for pod in risks.pods.get(risk.workload, ())}
-    node_risks = (risk for risk in group if risk.event in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN))
+    node_risks = (risk for risk in group if risk.kind in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN))
     are_victims = any(not hosts.issuperset(risk.targets) for risk in node_risks)
     return None if are_victims else {target for risk in group for target in risk.targets}
 
 
-def _disruption_count(group: Sequence[FoundRisk], event: RiskEvent) -> int:
-    return len({impact.disruption for risk in group if risk.event is event for impact in risk.impacts})
+def _disruption_count(group: Sequence[FoundRisk], kind: DisruptionKind) -> int:
+    return len({impact.disruption for risk in group if risk.kind is kind for impact in risk.impacts})
 
 
 def _among(keys: Container[WorkloadKey]) -> Selects:
@@ -143,12 +143,12 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key:
         ]
         for deployment in deployments
     }
-    events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]
+    kinds = [DisruptionKind.NOW, DisruptionKind.ROLLOUT, DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN, group[0].kind]
     while steps := {key: candidates[0] for key, candidates in untried.items() if candidates}:
         changed = with_changes_applied(cluster, [step.changes[0] for step in steps.values()])
         settled = simulate(changed.session, risks.settled.session.scheduler.options, SimulationSpec())
         after = ClusterRisks(changed, settled, _among(steps), risks.fail_mode, is_review=True)
-        if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(events)) if not risk.is_expected}):
+        if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(kinds)) if not risk.is_expected}):
             left = frozenset(risk.workload for risk in group) - steps.keys()
             answer = CommandAnswer(passes=not left, remaining=left)
             return [answered(tuple(steps.values()), steps, definitions, answer, "question")]

@@ -33,7 +33,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
-from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
@@ -68,7 +68,7 @@ class FoundRisk(Struct, frozen=True):
         cause = self.blocked.cause
         if cause.code == CONTROL_PLANE_LOST.id:
             return False
-        if self.event is RiskEvent.NOW and not self.cycles:
+        if self.kind is DisruptionKind.NOW and not self.cycles:
             return self.blocked.stage is Stage.CREATE
         if isinstance(cause, AdmissionDenied) and self.blocked.stage in (Stage.EVICT, Stage.APPLY):
             return False
@@ -85,9 +85,9 @@ class FoundRisk(Struct, frozen=True):
         return self.impacts[0].workload
 
     @property
-    def event(self) -> RiskEvent:
+    def kind(self) -> DisruptionKind:
         """The kind of disruption."""
-        return self.impacts[0].disruption.event
+        return self.impacts[0].disruption.kind
 
     @property
     def effect(self) -> RiskEffect:
@@ -244,11 +244,11 @@ class ClusterRisks:
             self.settled.simulator, self.pods, self._diagnoser, reasons, self.fail_mode, orders, self._suspects
         )
 
-    def find(self, events: Iterable[RiskEvent], observer: Observer = SILENT) -> Iterator[FoundRisk]:
-        """Yield the risks of some events, in their order."""
+    def find(self, kinds: Iterable[DisruptionKind], observer: Observer = SILENT) -> Iterator[FoundRisk]:
+        """Yield the risks of some kinds of disruption, in their order."""
         earlier: dict[WorkloadKey, list[FoundRisk]] = {}
-        for event in events:
-            impacts = sorted(self.search.impacts(event, observer), key=_severity)
+        for kind in kinds:
+            impacts = sorted(self.search.impacts(kind, observer), key=_severity)
             for same in grouped(
                 impacts, lambda impact: (impact.workload, impact.effect, impact.likelihood, self._is_expected(impact))
             ):
@@ -280,8 +280,8 @@ def _severity(impact: RiskImpact[BlockedWorkload]) -> tuple[int, int, int]:
 def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
     """Group a risk with an earlier one of its workload that it follows from, or else with others of its cause.
 
-    A workload that gets no new pod even now fails in every event for that reason. A lack of capacity is a cause of
-    its own in each event, because each needs another number of nodes.
+    A workload that gets no new pod even now fails in every disruption for that reason. A lack of capacity is a
+    cause of its own in each kind, because each needs another number of nodes.
     """
     cause = risk.blocked.cause
     code = cause.code
@@ -289,16 +289,16 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
         return replace(risk, group=(risk.is_expected, code))
     is_replacement = risk.is_fixable and risk.blocked.stage is not Stage.EVICT and code != BlockCode.RETURNS_TO_NODE
     for other in earlier:
-        is_basic = other.event in (RiskEvent.NOW, RiskEvent.POD_DELETION)
-        is_alike = is_basic or risk.event is RiskEvent.DRAIN or not risk.blocked.reasons
+        is_basic = other.kind in (DisruptionKind.NOW, DisruptionKind.POD_DELETION)
+        is_alike = is_basic or risk.kind is DisruptionKind.DRAIN or not risk.blocked.reasons
         has_no_pod = is_basic and other.effect is RiskEffect.DOWN and is_replacement
         # A drain adds a cordon to the reasons, which hides that the pod cannot leave the node in any case.
-        is_same_move = (other.event, risk.event) == (RiskEvent.NODE_LOSS, RiskEvent.DRAIN) and (
+        is_same_move = (other.kind, risk.kind) == (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN) and (
             other.blocked.reasons and risk.blocked.reasons and risk.targets[0] in other.targets
         )
         if is_same_move and other.is_expected == risk.is_expected:
             return replace(risk, group=other.group)
         if has_no_pod or (is_alike and (other.blocked.cause.code, other.is_expected) == (code, risk.is_expected)):
             return replace(risk, blocked=other.blocked, group=other.group, is_expected=other.is_expected)
-    key = (risk.event, cause.summary()) if risk.is_shortage else cause.key() or cause.summary()
+    key = (risk.kind, cause.summary()) if risk.is_shortage else cause.key() or cause.summary()
     return replace(risk, group=(risk.is_expected, key))

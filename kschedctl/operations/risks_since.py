@@ -14,7 +14,7 @@ from kschedctl.operations.since.probes import SimulationProbe, missing_pods_prob
 from kschedctl.operations.since.search import SinceResult, search_since
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -24,7 +24,7 @@ def since_for_risks(cluster: Cluster, failing: Sequence[FoundRisk]) -> SinceResu
     risks = [own[0] for own in group_pairs((risk.workload, risk) for risk in failing).values()]
     probes = (
         missing_pods_probe(cluster, keys)
-        if disruption.event is RiskEvent.NOW
+        if disruption.kind is DisruptionKind.NOW
         else SimulationProbe(Question(disruption.after_changes), cluster.options, SimulationSpec(), keys)
         for disruption, keys in group_pairs((_worst(risk), risk.workload) for risk in risks).items()
     )
@@ -38,4 +38,4 @@ def since_for_risks(cluster: Cluster, failing: Sequence[FoundRisk]) -> SinceResu
 def _worst(risk: FoundRisk) -> Disruption:
     """Keep stuck workloads apart, so that they do not compete for the capacity that a trial brings back."""
     disruption = risk.impacts[0].disruption
-    return replace(disruption, workload=risk.workload) if risk.event is RiskEvent.NOW else disruption
+    return replace(disruption, workload=risk.workload) if risk.kind is DisruptionKind.NOW else disruption

@@ -26,7 +26,7 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -176,7 +176,7 @@ def _disruption_simulations(
     trials = {v.drained or v.failed: v for v in by_size}
     for names, violation in list(trials.items())[:_MAX_TRIALS]:
         if violation.drained:
-            disruption = Disruption(RiskEvent.DRAIN, names)
+            disruption = Disruption(DisruptionKind.DRAIN, names)
         else:
             disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
         yield FailedSimulation(Question(disruption.after_changes))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Struct
 
 from kschedctl.reports.check.model import Check, WorkloadRisk
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.writers.formats import DisplayOptions
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ def report_gauges(report: Check) -> list[Gauge]:
         Gauge(
             "workloads_at_risk",
             "The workloads on which an event has an effect.",
-            {key: counts[key] for key in product(RiskEvent, RiskEffect, _STATES)},
+            {key: counts[key] for key in product(DisruptionKind, RiskEffect, _STATES)},
             ("event", "effect", "state"),
         ),
         Gauge(

@@ -9,7 +9,7 @@ from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.search import pods_by_workload
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support.builders import session
@@ -34,7 +34,7 @@ def after_restarts(seed):
     results = []
     for key in pods_by_workload(simulator.api_state):
         for node in ("n0", "n1"):
-            with Disruption(RiskEvent.NODE_LOSS, (node,), key).trial(simulator) as result:
+            with Disruption(DisruptionKind.NODE_LOSS, (node,), key).trial(simulator) as result:
                 results.append(placements(result))
     return results
 

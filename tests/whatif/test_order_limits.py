@@ -8,7 +8,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.orders import Course, Question, attempts, compare_orders, is_worth_repeating, tightest
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.search import RiskImpact, _merged_orders
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support import manifests as m
@@ -146,9 +146,9 @@ def test_three_tightest_trials_are_repeated(slacks, titles):
 )
 def test_likelihood_of_a_risk(runs, expected):
     """Each run has the number of pods that its affected workloads keep."""
-    event = Disruption(RiskEvent.NODE_LOSS)
+    loss = Disruption(DisruptionKind.NODE_LOSS)
     impacts = [
-        [RiskImpact(name, event, RiskEffect.DEGRADED if pods else RiskEffect.DOWN, pods) for name, pods in run.items()]
+        [RiskImpact(name, loss, RiskEffect.DEGRADED if pods else RiskEffect.DOWN, pods) for name, pods in run.items()]
         for run in runs
     ]
     assert {(impact.workload, impact.running): impact.likelihood for impact in _merged_orders(impacts)} == expected

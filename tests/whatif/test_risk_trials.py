@@ -1,10 +1,10 @@
-"""What each event does to a workload, before any cause or fix is looked for."""
+"""What each disruption does to a workload, before any cause or fix is looked for."""
 
 import pytest
 
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.pool_headroom import pool_usages
 from kschedctl.whatif.risks.search import RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
@@ -23,7 +23,7 @@ WEB = app("web", "n0", "n1")
 STATIC = annotated(s.pod("static", on="n0"), {"kubernetes.io/config.mirror": "x"})
 
 
-def impacts(event, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
+def impacts(kind, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
     nodes = [m.node(f"n{index}", "ab"[index % 2]) for index in range(node_count)]
     loaded = session(parsed(*nodes, *objects), score_single=False)
     simulator = start_simulator(loaded, loaded.scheduler.options, SimulationSpec())
@@ -31,7 +31,7 @@ def impacts(event, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
     workloads = pods_by_workload(simulator.api_state)
     refusals = dict.fromkeys(workloads if is_refused else (), BlockReason(Stage.CREATE, "refused", None, ""))
     search = RiskSearch(simulator, workloads, lambda _, __, keys: dict.fromkeys(keys), refusals, mode, 1)
-    return [f"{impact.effect} {impact.running}" for impact in search.impacts(RiskEvent(event))]
+    return [f"{impact.effect} {impact.running}" for impact in search.impacts(DisruptionKind(kind))]
 
 
 # With ten nodes, a proof would skip the trial if it overlooked the refusal.
@@ -40,7 +40,7 @@ REFUSED = {"is_refused": True, "node_count": 10}
 
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
-    ("event", "objects", "options", "expected"),
+    ("kind", "objects", "options", "expected"),
     [
         ("now", app("web", "n0", "n1", "", cpu=3000), {}, ["stuck 2"]),
         ("pod-deletion", WEB, {}, []),
@@ -70,8 +70,8 @@ REFUSED = {"is_refused": True, "node_count": 10}
         ("drain", [*WEB, m.pdb("web", minAvailable=2)], {"node_count": 10}, ["blocks-maintenance 2"] * 2),
     ],
 )
-def test_effect_and_remaining_pods(event, objects, options, expected):
-    assert impacts(event, objects, **options) == expected
+def test_effect_and_remaining_pods(kind, objects, options, expected):
+    assert impacts(kind, objects, **options) == expected
 
 
 def test_most_valuable_node_offers_the_most_beside_its_own_pods():

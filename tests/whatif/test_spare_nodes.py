@@ -11,7 +11,7 @@ from kschedctl.whatif.disruption import spare_nodes
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.support.builders import node, pod, profile, session
@@ -62,7 +62,7 @@ def drains(simulator, names):
 
 
 def survives(simulator, names):
-    losses = (Disruption(RiskEvent.NODE_LOSS, tuple(names), fail_mode=mode) for mode in FailMode)
+    losses = (Disruption(DisruptionKind.NODE_LOSS, tuple(names), fail_mode=mode) for mode in FailMode)
     return not any(loss.unscheduled_pods(simulator) for loss in losses)
 
 

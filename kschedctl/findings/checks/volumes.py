@@ -247,13 +247,13 @@ def separated_volume_users(disruptions: Disruptions) -> Iterator[Finding]:
         return
     for node in ClaimUsers(disruptions.result.session.cluster).nodes_with_shared_claims():
         from kschedctl.whatif.risks.disruption import Disruption
-        from kschedctl.whatif.risks.effects import RiskEvent
+        from kschedctl.whatif.risks.effects import DisruptionKind
 
         is_drained = any(drained.name == node for drained in disruptions.drained_nodes)
         if not is_drained and not (survival.is_required and survival.mode is FailMode.GONE):
             continue
         with disruptions.result.simulator.fork() as fork:
-            Disruption(RiskEvent.DRAIN if is_drained else RiskEvent.NODE_LOSS, (node,)).simulate(fork)
+            Disruption(DisruptionKind.DRAIN if is_drained else DisruptionKind.NODE_LOSS, (node,)).simulate(fork)
             conflicts = waiting_for_volumes(fork.session, (pod for pod in fork.tasks if pod.running_on))
         selected = disruptions.restarted
         for pod, conflict in conflicts.items():

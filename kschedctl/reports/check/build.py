@@ -30,12 +30,12 @@ def pool_reports(cluster: ClusterState) -> Iterator[PoolReserve]:
 
 
 def scale_up_reports(new_nodes: Mapping[Disruption, Sequence[NewNode]]) -> Iterator[NeededScaleUp]:
-    """Sum up the nodes that autoscalers add, by the kind of event."""
-    for same in grouped(new_nodes, lambda disruption: disruption.event):
+    """Sum up the nodes that autoscalers add, by the kind of disruption."""
+    for same in grouped(new_nodes, lambda disruption: disruption.kind):
         most = max((new_nodes[disruption] for disruption in same), key=len)
         targets = (disruption.target or disruption.workload for disruption in same)
         yield NeededScaleUp(
-            event=same[0].event,
+            event=same[0].kind,
             autoscaler=most[0].autoscaler.value,
             targets=[str(target) for target in targets if target],
             nodes=len(most),

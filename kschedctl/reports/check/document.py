@@ -29,7 +29,7 @@ from kschedctl.reports.header import header_line
 from kschedctl.reports.output_media import UNLIMITED, OutputMedium
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 
 _HEAT: Final = dict(zip(RiskEffect, (1.0, 1.0, 0.6, 0.4, 0.2), strict=True))
 _MAX_ROWS: Final = 20
@@ -60,7 +60,9 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
 def _screen_blocks(report: Check) -> Iterator[Block]:
     """Yield the risks. If there are none, say what the pass rests on."""
     if groups := risks_by_cause(report):
-        yield _cause_table(report, groups) if groups[1:] or report.verdict == "unknown" else _event_table(groups[0])
+        yield (
+            _cause_table(report, groups) if groups[1:] or report.verdict == "unknown" else _disruption_table(groups[0])
+        )
         return
     yield from _uncounted_blocks(report, with_expected=not report.down_by_design)  # the headline counts those
     if report.pools:
@@ -96,14 +98,14 @@ def _is_plain_restart(risk: WorkloadRisk) -> bool:
 
 
 def _uncounted_blocks(report: Check, *, with_expected: bool = True) -> Iterator[Block]:
-    """Yield the risks that do not count, and the events that were not tried."""
+    """Yield the risks that do not count, and the disruptions that were not tried."""
     shown = (risk for risk in report.risks if with_expected or not risk.expected)
     closed = grouped((risk for risk in shown if not risk.is_open), sentences.status)
     yield FactList.from_pairs((sentences.status(risks[0]), sentences.closed_risks_text(risks)) for risks in closed)
-    if event_labels := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
-        unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
+    if kind_labels := [sentences.DISRUPTION_LABELS[kind] for kind in DisruptionKind if kind not in report.events]:
+        unit = "zone" if DisruptionKind.NODE_LOSS in report.events else "node"
         yield FactList.from_pairs(
-            [("not checked", f"{format_names(event_labels)}, as the cluster has no second {unit}")]
+            [("not checked", f"{format_names(kind_labels)}, as the cluster has no second {unit}")]
         )
 
 
@@ -124,18 +126,18 @@ def _cause_table(report: Check, groups: Sequence[Sequence[WorkloadRisk]]) -> Tab
     def cells(risks: Sequence[WorkloadRisk]) -> tuple[str, str, str]:
         worst = risks[0]
         cause = sentences.short_cause(worst, report.groups[worst.group])
-        return sentences.EFFECT_LABELS[worst.effect], sentences.EVENT_LABELS[worst.event], cause
+        return sentences.EFFECT_LABELS[worst.effect], sentences.DISRUPTION_LABELS[worst.event], cause
 
     rows = []
     for same in grouped(groups, cells):
-        effect, event, cause = cells(same[0])
+        effect, kind, cause = cells(same[0])
         first, *others = dict.fromkeys(short_name(risk.workload) for risks in same for risk in risks)
-        rows.append(Row([effect, f"{first} +{len(others)}" if others else first, event, cause]))
+        rows.append(Row([effect, f"{first} +{len(others)}" if others else first, kind, cause]))
     columns = [Column("effect", CellKind.NAME), Column("workloads"), Column("event", CellKind.NAME), Column("cause")]
     return Table(columns, rows, "cause", {OutputMedium.TABLE: _MAX_ROWS}, [f"{sentences.verdict(report)}."])
 
 
-def _event_table(risks: Sequence[WorkloadRisk]) -> Table:
+def _disruption_table(risks: Sequence[WorkloadRisk]) -> Table:
     """Tabulate the risks of the only cause, which the headline states."""
     columns = [Column("workload", CellKind.NAME_CUT, merge_repeats=True), Column("effect"), Column("when")]
     rows = [
@@ -157,15 +159,15 @@ def _risk_table(risks: Sequence[WorkloadRisk]) -> Table:
 
 
 def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
-    """Show every workload's worst risk in each event, with all of them and their causes behind the cell."""
+    """Show every workload's worst risk in each disruption, with all of them and their causes behind the cell."""
     risks = {
         (own[0].workload, own[0].event): own for own in grouped(report.risks, lambda risk: (risk.workload, risk.event))
     }
-    cells = [[_cell(risks.get((workload, event), ())) for event in report.events] for workload in workloads]
+    cells = [[_cell(risks.get((workload, kind), ())) for kind in report.events] for workload in workloads]
     titles = list(map(workload_title, workloads))
-    events = [sentences.EVENT_LABELS[event] for event in report.events]
+    labels = [sentences.DISRUPTION_LABELS[kind] for kind in report.events]
     note = "Open a cell to see its causes. A dash means that no risk was found."
-    return HeatMap("Risks by workload", "workload", "event", titles, events, cells, UNLIMITED, [note])
+    return HeatMap("Risks by workload", "workload", "event", titles, labels, cells, UNLIMITED, [note])
 
 
 def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:

@@ -24,7 +24,7 @@ from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.simulation.modes import FailMode
-from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 
 
 def workload_title(workload: NamedObject) -> str:
@@ -47,7 +47,7 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     """What one kind of event does to one workload."""
 
     workload: NamedObject
-    event: Annotated[RiskEvent, doc("What happens. For a CronJob, a rollout is its next run.")]
+    event: Annotated[DisruptionKind, doc("What happens. For a CronJob, a rollout is its next run.")]
     effect: Annotated[RiskEffect, doc("What that does to the workload.")]
     targets: Annotated[
         list[str], doc("Each pod, node or zone that has this effect, the worst first. For a rollout, other workloads.")
@@ -109,7 +109,7 @@ class PoolReserve(ReportObject, frozen=True, kw_only=True):
 class NeededScaleUp(ReportObject, frozen=True, kw_only=True):
     """The events of one kind whose results count on new nodes."""
 
-    event: RiskEvent
+    event: DisruptionKind
     autoscaler: Annotated[str, doc("The autoscaler that adds the nodes.")]
     targets: Annotated[list[str], doc("The nodes, zones, pods or workloads of those events.")]
     nodes: Annotated[int, doc("The most nodes that one of them needs.")]
@@ -123,7 +123,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     cluster: ClusterSummary
     fail_on: Annotated[RiskEffect, doc("The mildest effect that makes the verdict no.")]
     fail_mode: Annotated[FailMode, doc("Whether the Node objects of lost nodes are deleted or stay.")]
-    events: Annotated[list[RiskEvent], doc("The events that were tried. The only node or zone is not failed.")]
+    events: Annotated[list[DisruptionKind], doc("The events that were tried. The only node or zone is not failed.")]
     workloads: Annotated[list[CheckedWorkload], doc("The workloads that were checked, by name.")]
     risks: Annotated[list[WorkloadRisk], doc("The risks: the open ones first, then by effect and event.")]
     groups: Annotated[list[RiskGroup], doc("Their causes, the most urgent first.")]
@@ -161,7 +161,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
         return [entry.workload for entry in self.workloads if not entry.tried and entry.workload not in at_risk]
 
     @cached_property
-    def worst_ranks(self) -> dict[tuple[NamedObject, RiskEvent], int]:
+    def worst_ranks(self) -> dict[tuple[NamedObject, DisruptionKind], int]:
         """The rank of each workload's worst effect in each event, other than by design."""
         risks = sorted((risk for risk in self.risks if not risk.expected), key=lambda risk: -risk.effect.rank)
         return {(risk.workload, risk.event): risk.effect.rank for risk in risks}

@@ -17,7 +17,7 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 
 EFFECT_LABELS: Final = {
     RiskEffect.STUCK: "stuck",
@@ -26,13 +26,13 @@ EFFECT_LABELS: Final = {
     RiskEffect.DEGRADED: "degraded",
     RiskEffect.BLOCKS_MAINTENANCE: "blocks drain",
 }
-EVENT_LABELS: Final = {
-    RiskEvent.NOW: "now",
-    RiskEvent.POD_DELETION: "pod deletion",
-    RiskEvent.ROLLOUT: "rollout",
-    RiskEvent.NODE_LOSS: "node loss",
-    RiskEvent.DRAIN: "drain",
-    RiskEvent.ZONE_LOSS: "zone loss",
+DISRUPTION_LABELS: Final = {
+    DisruptionKind.NOW: "now",
+    DisruptionKind.POD_DELETION: "pod deletion",
+    DisruptionKind.ROLLOUT: "rollout",
+    DisruptionKind.NODE_LOSS: "node loss",
+    DisruptionKind.DRAIN: "drain",
+    DisruptionKind.ZONE_LOSS: "zone loss",
 }
 _CONTROL_PLANE: Final = "control-plane-lost"
 _SHORT_CAUSES: Final[Mapping[str, str]] = {
@@ -94,10 +94,10 @@ def verdict(report: Check) -> str:
         return f"No new risk in {total}"
     while_up = ", unless the control plane is lost" if control_plane_risk(report) else ""
     if down := worst_by_workload(report.down_by_design):
-        events = " or ".join(dict.fromkeys(EVENT_LABELS[risk.event] for risk in down))
+        labels = " or ".join(dict.fromkeys(DISRUPTION_LABELS[risk.event] for risk in down))
         others = len(report.workloads) - len(down)
         return (
-            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {events}, as expected"
+            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {labels}, as expected"
         )
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
 
@@ -112,13 +112,13 @@ def down_by_design_sentence(report: Check) -> str:
 
 def scale_up_sentence(report: Check) -> str:
     """Say which results count on an autoscaler. Empty if none does."""
-    scale_ups = [scale_up for scale_up in report.scale_ups if scale_up.event is not RiskEvent.NOW]
+    scale_ups = [scale_up for scale_up in report.scale_ups if scale_up.event is not DisruptionKind.NOW]
     if not scale_ups:
         return ""
-    events = join_with_or([EVENT_LABELS[scale_up.event] for scale_up in scale_ups])
+    labels = join_with_or([DISRUPTION_LABELS[scale_up.event] for scale_up in scale_ups])
     count = max(scale_up.nodes for scale_up in scale_ups)
     nodes = f"up to {count} nodes" if count > 1 else "1 node"
-    return f"This assumes that {scale_ups[0].autoscaler} adds {nodes} in a {events}."
+    return f"This assumes that {scale_ups[0].autoscaler} adds {nodes} in a {labels}."
 
 
 def _has_old_risks(report: Check) -> bool:
@@ -147,22 +147,22 @@ def _predicate(risk: WorkloadRisk, count: int) -> str:
 
 def condition(risk: WorkloadRisk) -> str:
     """Say when a risk comes true."""
-    targets = list(map(short_title, risk.targets)) if risk.event is RiskEvent.ROLLOUT else risk.targets
+    targets = list(map(short_title, risk.targets)) if risk.event is DisruptionKind.ROLLOUT else risk.targets
     names = " or ".join(targets) if len(targets) < 3 else f"{targets[0]} or one of {len(targets) - 1} others"
     match risk.event:
-        case RiskEvent.NOW:
+        case DisruptionKind.NOW:
             return "now"
-        case RiskEvent.POD_DELETION if risk.effect is RiskEffect.DOWN and len(risk.targets) >= risk.desired:
+        case DisruptionKind.POD_DELETION if risk.effect is RiskEffect.DOWN and len(risk.targets) >= risk.desired:
             return "once its pods are deleted" if risk.desired > 1 else "once its pod is deleted"
-        case RiskEvent.POD_DELETION:
+        case DisruptionKind.POD_DELETION:
             return "if a pod is deleted" if len(risk.targets) >= risk.desired > 1 else f"if pod {names} is deleted"
-        case RiskEvent.ROLLOUT if risk.targets:
+        case DisruptionKind.ROLLOUT if risk.targets:
             return f"in the next rollout of {names}"
-        case RiskEvent.ROLLOUT:
+        case DisruptionKind.ROLLOUT:
             return f"in its next {'run' if risk.workload.kind == 'CronJob' or not risk.desired else 'rollout'}"
-    unit = "zone" if risk.event is RiskEvent.ZONE_LOSS else "node"
+    unit = "zone" if risk.event is DisruptionKind.ZONE_LOSS else "node"
     subject = f"any of {len(risk.targets)} {unit}s" if risk.targets[1:] else f"{unit} {names}"
-    return f"if {subject} is {'drained' if risk.event is RiskEvent.DRAIN else 'lost'}"
+    return f"if {subject} is {'drained' if risk.event is DisruptionKind.DRAIN else 'lost'}"
 
 
 def risk_state(risk: WorkloadRisk) -> str:
@@ -171,9 +171,9 @@ def risk_state(risk: WorkloadRisk) -> str:
     would = {"certain": "would", "likely": "would probably", "possible": "may"}[risk.likelihood]
     pods = f"{risk.running} of {plural(risk.desired, 'pod')}"
     is_short = risk.running < risk.desired
-    if risk.event is RiskEvent.NOW:
+    if risk.event is DisruptionKind.NOW:
         return f"{name} has {pods} running" if is_short else f"{name} is stuck"
-    if risk.effect is RiskEffect.BLOCKS_MAINTENANCE and risk.event is RiskEvent.DRAIN:
+    if risk.effect is RiskEffect.BLOCKS_MAINTENANCE and risk.event is DisruptionKind.DRAIN:
         return f"{name} {would} block a drain of {nodes_phrase(risk.targets)}"
     if risk.effect is RiskEffect.INTERRUPTED:
         effect = "be down for a while"
@@ -193,7 +193,11 @@ def outcome(risk: WorkloadRisk) -> str:
     if not risk.desired:
         return "it does not start" if risk.workload.kind == "Pod" else "its next pods do not start"
     if risk.running >= risk.desired:
-        return "it does not finish" if risk.event in (RiskEvent.ROLLOUT, RiskEvent.DRAIN) else "new pods are missing"
+        return (
+            "it does not finish"
+            if risk.event in (DisruptionKind.ROLLOUT, DisruptionKind.DRAIN)
+            else "new pods are missing"
+        )
     return f"{risk.running}/{risk.desired} running"
 
 

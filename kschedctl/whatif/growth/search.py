@@ -31,7 +31,7 @@ from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, MeasuredPool, pool_
 from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, settle_for_growth
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -415,7 +415,7 @@ class GrowthSearch(Generic[T]):
             if lost_nodes[1:] and is_safe([node], mode=self._fail_mode):
                 continue
             with trial.simulator.fork() as fork:
-                result = Disruption(RiskEvent.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
+                result = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
                 if keys := harmed_workloads(result):
                     self._fatal_nodes.add(node)
                     return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)

@@ -1,4 +1,4 @@
-"""Let one event happen to a settled cluster. Every command tries a lost or drained node in this way."""
+"""Let one disruption happen to a settled cluster. Every command tries a lost or drained node in this way."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Scale
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
 from kschedctl.workloads.paused_deployments import is_paused
@@ -69,17 +69,17 @@ def failure_domains(simulator: Simulator, failure_unit: FailureUnit) -> dict[str
 
 
 class Disruption(Struct, frozen=True):
-    """One event.
+    """Something that takes pods off their nodes.
 
     Attributes:
-        event: Its kind.
+        kind: Its kind.
         targets: The nodes, the zones or a pod. Without a pod, all pods of the workload are deleted at once.
         workload: The workload that is restarted, or whose pods are deleted. After a loss, its next run starts.
         fail_mode: How nodes fail.
         is_hurried: Whether a DaemonSet is updated on all nodes at once, instead of one after another.
     """
 
-    event: RiskEvent
+    kind: DisruptionKind
     targets: tuple[str, ...] = ()
     workload: WorkloadKey | None = None
     fail_mode: FailMode = FailMode.GONE
@@ -88,8 +88,8 @@ class Disruption(Struct, frozen=True):
     @classmethod
     def loss_of(cls, nodes_or_zones: Sequence[str], cluster: ApiState, fail_mode: FailMode) -> Disruption:
         """Return the loss of some nodes, or of some zones if the cluster has no such nodes."""
-        event = RiskEvent.NODE_LOSS if cluster.find(Node, nodes_or_zones[0]) else RiskEvent.ZONE_LOSS
-        return cls(event, tuple(nodes_or_zones), fail_mode=fail_mode)
+        kind = DisruptionKind.NODE_LOSS if cluster.find(Node, nodes_or_zones[0]) else DisruptionKind.ZONE_LOSS
+        return cls(kind, tuple(nodes_or_zones), fail_mode=fail_mode)
 
     @property
     def target(self) -> str:
@@ -117,16 +117,16 @@ class Disruption(Struct, frozen=True):
 
     def simulate(self, simulator: Simulator) -> SimulationResult:
         """Let it happen in a fork, and settle that. Pods that were pending before do not count."""
-        spec = SimulationSpec(ignore_pending=self.event is not RiskEvent.NOW)
+        spec = SimulationSpec(ignore_pending=self.kind is not DisruptionKind.NOW)
         api_state = simulator.api_state
-        match self.event:
-            case RiskEvent.DRAIN:
+        match self.kind:
+            case DisruptionKind.DRAIN:
                 return DrainSimulation(simulator, spec, simulator.session, self.nodes(simulator))
-            case RiskEvent.NODE_LOSS | RiskEvent.ZONE_LOSS:
+            case DisruptionKind.NODE_LOSS | DisruptionKind.ZONE_LOSS:
                 self._lose_nodes(simulator)
-            case RiskEvent.POD_DELETION:
+            case DisruptionKind.POD_DELETION:
                 self._delete_pods(api_state)
-        if self.workload and self.event is not RiskEvent.POD_DELETION:
+        if self.workload and self.kind is not DisruptionKind.POD_DELETION:
             if self.targets:
                 simulator.settle()
             self._restart(api_state, self.workload)
@@ -135,7 +135,7 @@ class Disruption(Struct, frozen=True):
 
     def nodes(self, simulator: Simulator) -> Sequence[str]:
         """Return the nodes that are lost or drained. With a fix or in another order, a target may not exist."""
-        if self.event is not RiskEvent.ZONE_LOSS:
+        if self.kind is not DisruptionKind.ZONE_LOSS:
             return [name for name in self.targets if simulator.api_state.find(Node, name)]
         nodes_by_zone = failure_domains(simulator, FailureUnit.ZONES)
         return [name for zone in self.targets for name in nodes_by_zone.get(zone, ())]
@@ -155,7 +155,7 @@ class Disruption(Struct, frozen=True):
 
     def _lose_nodes(self, simulator: Simulator) -> None:
         api_state = simulator.api_state
-        if self.event is RiskEvent.ZONE_LOSS:
+        if self.kind is DisruptionKind.ZONE_LOSS:
             api_state.fail_domains((label_key, zone) for zone in self.targets for label_key in ZONE_KEYS)
         nodes = [node for name in self.nodes(simulator) if (node := api_state.find(Node, name))]
         remove_nodes(api_state, nodes, self.fail_mode)

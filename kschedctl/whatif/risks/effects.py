@@ -1,4 +1,4 @@
-"""The events that `check` tries, and the effects that they can have on a workload."""
+"""The disruptions that `check` tries, and the effects that they can have on a workload."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from kschedctl.objects.choices import OptionChoice
 Likelihood = Literal["certain", "likely", "possible"]
 
 
-class RiskEvent(OptionChoice):
+class DisruptionKind(OptionChoice):
     """What happens to a cluster, the most frequent first."""
 
     NOW = "now"
@@ -21,7 +21,7 @@ class RiskEvent(OptionChoice):
 
 
 class RiskEffect(OptionChoice):
-    """What an event does to a workload, the worst first."""
+    """What a disruption does to a workload, the worst first."""
 
     STUCK = "stuck"
     """It lacks pods now."""

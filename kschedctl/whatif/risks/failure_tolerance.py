@@ -28,7 +28,7 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, describe_failure, describe_unscheduled, slack_of, tightest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -63,8 +63,10 @@ class FatalFailure(Struct, frozen=True):
         return () if self.failed == self.nodes else self.failed
 
     def disruption(self, fail_mode: FailMode) -> Disruption:
-        """Return the event, to try it."""
-        return Disruption(RiskEvent.ZONE_LOSS if self.zones else RiskEvent.NODE_LOSS, self.failed, fail_mode=fail_mode)
+        """Return the disruption, to try it."""
+        return Disruption(
+            DisruptionKind.ZONE_LOSS if self.zones else DisruptionKind.NODE_LOSS, self.failed, fail_mode=fail_mode
+        )
 
 
 class FailureTolerance(Struct, frozen=True):
@@ -285,13 +287,13 @@ def _simulate_failure(
     failed_domains: tuple[str, ...],
 ) -> FatalFailure:
     simulator, spare_nodes, nodes_by_domain, fail_mode, failure_unit, measures_slack = shared_args
-    event = RiskEvent.ZONE_LOSS if failure_unit is FailureUnit.ZONES else RiskEvent.NODE_LOSS
+    kind = DisruptionKind.ZONE_LOSS if failure_unit is FailureUnit.ZONES else DisruptionKind.NODE_LOSS
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
     unscheduled_pods: tuple[TrackedPod, ...] = ()
     slack = inf
     course = None
     if not spare_nodes.covers_failure(nodes, fail_mode):
-        loss = Disruption(event, failed_domains, fail_mode=fail_mode)
+        loss = Disruption(kind, failed_domains, fail_mode=fail_mode)
         with loss.trial(simulator, measures_slack=measures_slack) as result:
             unscheduled_pods = pending_first(result.unscheduled)
             if measures_slack and (result.succeeds or unscheduled_pods):  # the caller may accept those pods

@@ -14,7 +14,7 @@ from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.simulate import SimulationResult
 
 
@@ -61,11 +61,11 @@ class TrialScaleUps:
 def _effect_without_autoscaler(disruption: Disruption, result: SimulationResult) -> RiskEffect | None:
     """Return the worst that a trial could do if the autoscaler did not act as simulated. None means no harm."""
     api_state = result.api_state
-    if disruption.event is RiskEvent.NOW or not api_state.scale_up.nodes:
+    if disruption.kind is DisruptionKind.NOW or not api_state.scale_up.nodes:
         return RiskEffect.STUCK
-    if disruption.event is RiskEvent.DRAIN:
+    if disruption.kind is DisruptionKind.DRAIN:
         return RiskEffect.BLOCKS_MAINTENANCE
-    if disruption.event is RiskEvent.NODE_LOSS and _only_replaces_lost_nodes(disruption, result):
+    if disruption.kind is DisruptionKind.NODE_LOSS and _only_replaces_lost_nodes(disruption, result):
         return None
     new_nodes = {new_node.node.name for new_node in api_state.scale_up.nodes}
     for key in {pod.workload for pod in result.tasks if pod.node in new_nodes and pod.workload.kind != "DaemonSet"}:

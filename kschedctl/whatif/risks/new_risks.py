@@ -20,7 +20,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
@@ -28,7 +28,7 @@ from kschedctl.workloads import daemon_set_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.workload import WorkloadKey
 
-_RESTARTS: Final = (RiskEvent.ROLLOUT, RiskEvent.POD_DELETION)
+_RESTARTS: Final = (DisruptionKind.ROLLOUT, DisruptionKind.POD_DELETION)
 
 
 class LostPods(Struct, frozen=True):
@@ -107,7 +107,7 @@ def _host_count(api_state: ApiState, key: WorkloadKey) -> int:
 class BrokenRestart(Struct, frozen=True):
     """A restart of one workload that fails only after a change. `text` says what follows, and `message` why."""
 
-    event: RiskEvent
+    kind: DisruptionKind
     workload: WorkloadKey
     text: str
     message: str = ""
@@ -127,7 +127,7 @@ class RestartCheck:
     def __init__(self, before: Simulator, changed_nodes: Sequence[Node] | None = None) -> None:
         self._changed_nodes = changed_nodes
         self._before = before
-        self._old_impacts: dict[tuple[RiskEvent, WorkloadKey], list[RiskImpact[str]]] = {}
+        self._old_impacts: dict[tuple[DisruptionKind, WorkloadKey], list[RiskImpact[str]]] = {}
         self._involved: set[WorkloadKey] = set()
         self.broken: list[BrokenRestart] = []
 
@@ -152,7 +152,7 @@ class RestartCheck:
 
     def first_broken(self, after: Simulator) -> BrokenRestart | None:
         """Try all restarts. Those that have failed before come first."""
-        restarts = [(event, key) for event in _RESTARTS for key in self.workloads]
+        restarts = [(kind, key) for kind in _RESTARTS for key in self.workloads]
         return self._first_of(after, [*self._known_restarts, *restarts], self.workloads)
 
     def roll_out_all(self, simulator: Simulator, order: EventOrder) -> None:
@@ -160,7 +160,7 @@ class RestartCheck:
         for key in order.shuffled((key for key in self.workloads if key.kind == "Deployment"), str):
             if simulator.api_state.descendant_pods(key):
                 with simulator.fork() as fork:
-                    if not Disruption(RiskEvent.ROLLOUT, workload=key).simulate(fork).affected_workloads:
+                    if not Disruption(DisruptionKind.ROLLOUT, workload=key).simulate(fork).affected_workloads:
                         fork.keep()
 
     def broken_again(self, after: Simulator) -> BrokenRestart | None:
@@ -169,45 +169,48 @@ class RestartCheck:
 
     def is_broken(self, restart: BrokenRestart, after: Simulator) -> bool:
         """Try one restart."""
-        return self._first_of(after, [(restart.event, restart.workload)], self._involved) is not None
+        return self._first_of(after, [(restart.kind, restart.workload)], self._involved) is not None
 
     @property
-    def _known_restarts(self) -> list[tuple[RiskEvent, WorkloadKey]]:
-        return [(restart.event, restart.workload) for restart in self.broken]
+    def _known_restarts(self) -> list[tuple[DisruptionKind, WorkloadKey]]:
+        return [(restart.kind, restart.workload) for restart in self.broken]
 
     def _first_of(
-        self, after: Simulator, restarts: Sequence[tuple[RiskEvent, WorkloadKey]], workloads: Iterable[WorkloadKey]
+        self,
+        after: Simulator,
+        restarts: Sequence[tuple[DisruptionKind, WorkloadKey]],
+        workloads: Iterable[WorkloadKey],
     ) -> BrokenRestart | None:
         with self._search(after, workloads) as search:
             rolled_out = set()
-            for event, key in dict.fromkeys(restarts):
+            for kind, key in dict.fromkeys(restarts):
                 if key in rolled_out:
                     continue  # each of its pods was replaced, with less capacity than a deletion leaves
-                impacts = search.restart(event, key)
+                impacts = search.restart(kind, key)
                 if (
                     not impacts
-                    and event is RiskEvent.ROLLOUT
+                    and kind is DisruptionKind.ROLLOUT
                     and has_rollouts(after.api_state.ownership.workload(key))
                 ):
                     rolled_out.add(key)
-                if impact := next((new for new in impacts if self._is_new(new, event, key)), None):
+                if impact := next((new for new in impacts if self._is_new(new, kind, key)), None):
                     text = _describe(impact, key, is_idle=search.is_idle(key))
-                    broken_restart = BrokenRestart(event, key, text, impact.obstacle or "")
+                    broken_restart = BrokenRestart(kind, key, text, impact.obstacle or "")
                     self.broken = [
                         broken_restart,
-                        *(old for old in self.broken if (old.event, old.workload) != (event, key)),
+                        *(old for old in self.broken if (old.kind, old.workload) != (kind, key)),
                     ]
                     self._involved |= {key, impact.workload}
                     return broken_restart
         return None
 
-    def _is_new(self, impact: RiskImpact[str], event: RiskEvent, key: WorkloadKey) -> bool:
-        if (event, key) not in self._old_impacts:
+    def _is_new(self, impact: RiskImpact[str], kind: DisruptionKind, key: WorkloadKey) -> bool:
+        if (kind, key) not in self._old_impacts:
             with self._search(self._before, self.workloads) as search:
-                self._old_impacts[event, key] = search.restart(event, key)
+                self._old_impacts[kind, key] = search.restart(kind, key)
         return not any(
             old.workload == impact.workload and old.effect.rank <= impact.effect.rank
-            for old in self._old_impacts[event, key]
+            for old in self._old_impacts[kind, key]
         )
 
     @contextmanager
@@ -246,6 +249,6 @@ def _describe(impact: RiskImpact[str], restarted: WorkloadKey, *, is_idle: bool)
         return f"new pods of {restarted.in_words} would displace {impact.workload.in_words}"
     if is_idle:
         return f"the next run of {restarted.in_words} would have no node"
-    if impact.disruption.event is RiskEvent.ROLLOUT:
+    if impact.disruption.kind is DisruptionKind.ROLLOUT:
         return f"the next rollout of {restarted.in_words} would not finish"
     return f"a deleted pod of {restarted.in_words} would not come back"

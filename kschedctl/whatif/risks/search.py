@@ -37,7 +37,7 @@ from kschedctl.whatif.risks.disruption import (
     refused_restarts,
     rollout_requests,
 )
-from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUps
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 from kschedctl.whatif.shortfalls import desired_count
@@ -56,7 +56,7 @@ _ORDERS_WITH_NEW_NODES: Final = 3
 _MAX_REPEATED_PODS: Final = 200
 _MAX_NODES_FOR_ALL_LOSSES: Final = 50
 _CYCLES_FOR_REPEATS: Final = 3000
-"""For each kind of event. Work is counted and not timed, so that the result is the same on every machine."""
+"""For each kind of disruption. Work is counted and not timed, so that the result is the same on every machine."""
 
 
 class _NeedsMainProcessError(Exception):
@@ -152,20 +152,20 @@ class RiskSearch(Generic[T]):
         """What admission has said against the restarts so far."""
         self.scale_ups = TrialScaleUps()
 
-    def impacts(self, event: RiskEvent, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
+    def impacts(self, kind: DisruptionKind, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
         self._spare_cycles = _CYCLES_FOR_REPEATS
-        if event is RiskEvent.NOW:
-            yield from self._trial(Disruption(event))
-        elif event in (RiskEvent.POD_DELETION, RiskEvent.ROLLOUT):
+        if kind is DisruptionKind.NOW:
+            yield from self._trial(Disruption(kind))
+        elif kind in (DisruptionKind.POD_DELETION, DisruptionKind.ROLLOUT):
             keys = list(self.running)
-            yield from self._shared(f"{event} trials", partial(self.restart, event), keys, observer)
+            yield from self._shared(f"{kind} trials", partial(self.restart, kind), keys, observer)
         else:
-            domains = self._domains(event)
-            disruptions = [Disruption(event, (name,), fail_mode=self._fail_mode) for name in domains]
+            domains = self._domains(kind)
+            disruptions = [Disruption(kind, (name,), fail_mode=self._fail_mode) for name in domains]
             yield from self._shared(
-                f"{event} trials",
-                lambda loss: list(self._node_event(loss, domains[loss.target])),
+                f"{kind} trials",
+                lambda loss: list(self._loss_or_drain(loss, domains[loss.target])),
                 disruptions,
                 observer,
             )
@@ -202,9 +202,9 @@ class RiskSearch(Generic[T]):
         self._require_main_process()
         return self._diagnose(disruption, result, keys)
 
-    def restart(self, event: RiskEvent, key: WorkloadKey) -> list[RiskImpact[T]]:
+    def restart(self, kind: DisruptionKind, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Return the impacts of one workload's rollout or pod deletions."""
-        return self._rollout(key) if event is RiskEvent.ROLLOUT else self._pod_deletions(key)
+        return self._rollout(key) if kind is DisruptionKind.ROLLOUT else self._pod_deletions(key)
 
     def is_idle(self, key: WorkloadKey) -> bool:
         """Return whether a workload has no pods until its next run."""
@@ -213,12 +213,14 @@ class RiskSearch(Generic[T]):
             not self.running[key] and has_rollouts(workload) and (key.kind == "CronJob" or is_scaled_to_zero(workload))
         )
 
-    def has_trials(self, event: RiskEvent) -> bool:
+    def has_trials(self, kind: DisruptionKind) -> bool:
         """Return False if the cluster has only one node or zone, whose loss needs no simulation."""
-        return event in (RiskEvent.NOW, RiskEvent.POD_DELETION, RiskEvent.ROLLOUT) or bool(self._domains(event))
+        return kind in (DisruptionKind.NOW, DisruptionKind.POD_DELETION, DisruptionKind.ROLLOUT) or bool(
+            self._domains(kind)
+        )
 
-    def _domains(self, event: RiskEvent) -> dict[str, list[str]]:
-        unit = FailureUnit.ZONES if event is RiskEvent.ZONE_LOSS else FailureUnit.NODES
+    def _domains(self, kind: DisruptionKind) -> dict[str, list[str]]:
+        unit = FailureUnit.ZONES if kind is DisruptionKind.ZONE_LOSS else FailureUnit.NODES
         domains = failure_domains(self._simulator, unit)
         return dict(sorted(domains.items())) if len(domains) > 1 else {}
 
@@ -234,9 +236,9 @@ class RiskSearch(Generic[T]):
     def _may_preempt(self) -> bool:
         return len({record.priority for record in self._simulator.session.loaded_pods}) > 1
 
-    def _node_event(self, disruption: Disruption, nodes: Sequence[str]) -> Iterator[RiskImpact[T]]:
+    def _loss_or_drain(self, disruption: Disruption, nodes: Sequence[str]) -> Iterator[RiskImpact[T]]:
         hosted = {key for node in nodes for key in self._workloads_by_node[node]}
-        is_drain = disruption.event is RiskEvent.DRAIN
+        is_drain = disruption.kind is DisruptionKind.DRAIN
         is_safe = (
             self._spare_nodes.covers_drain
             if is_drain
@@ -265,7 +267,7 @@ class RiskSearch(Generic[T]):
         for key in filter(self.is_idle, self.running):
             with self._simulator.fork() as fork:
                 meter = fork.measure_slack()
-                result = self._simulate(Disruption(RiskEvent.ROLLOUT, workload=key), fork)
+                result = self._simulate(Disruption(DisruptionKind.ROLLOUT, workload=key), fork)
                 if key not in affected_workloads(result):
                     is_tight = is_small and meter.slack < ENOUGH_SLACK
                     nodes[key] = None if is_tight else {pod.node for pod in result.tasks if pod.node}
@@ -282,7 +284,7 @@ class RiskSearch(Generic[T]):
             for key in keys:
                 disruption = replace(loss, workload=key)
                 with after_loss.fork() as fork:
-                    result = self._simulate(Disruption(RiskEvent.ROLLOUT, workload=key), fork)
+                    result = self._simulate(Disruption(DisruptionKind.ROLLOUT, workload=key), fork)
                     obstacles = self._diagnosed(disruption, result, [key]) if key in affected_workloads(result) else {}
                 impacts += [RiskImpact(key, disruption, RiskEffect.DEGRADED, 0, cause) for cause in obstacles.values()]
         return impacts
@@ -290,7 +292,7 @@ class RiskSearch(Generic[T]):
     def _pod_deletions(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Delete all pods at once. If they all come back, so does each. If none does, the workload goes down."""
         pods = self.running[key]
-        all_pods = Disruption(RiskEvent.POD_DELETION, workload=key)
+        all_pods = Disruption(DisruptionKind.POD_DELETION, workload=key)
         is_safe = key in self._proven_rollouts or (
             key not in self._refusals and self._spare_nodes.covers_deletion(pods)
         )
@@ -310,7 +312,7 @@ class RiskSearch(Generic[T]):
         workload = self._simulator.api_state.ownership.workload(key)
         if not has_rollouts(workload) or not (self.running[key] or self.is_idle(key)):
             return []
-        rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
+        rollout = Disruption(DisruptionKind.ROLLOUT, workload=key)
         if self.is_idle(key):
             return self._repeated_trial(rollout)
         for response in map(self._admission.admit, rollout_requests(workload, self.running[key])):
@@ -377,7 +379,7 @@ class RiskSearch(Generic[T]):
 
     def _impacts_of(self, disruption: Disruption, result: SimulationResult) -> list[RiskImpact[T]]:
         api_state = result.api_state
-        event = disruption.event
+        kind = disruption.kind
         running = {
             key: sum(map(api_state.is_available, api_state.descendant_pods(key)))
             for key in affected_workloads(result)
@@ -387,19 +389,19 @@ class RiskSearch(Generic[T]):
             if running.get(pod.workload):
                 running[pod.workload] -= 1
         # A pod that was pending may take the place of the lost one.
-        is_counted = event in (RiskEvent.NOW, RiskEvent.DRAIN, RiskEvent.ROLLOUT)
+        is_counted = kind in (DisruptionKind.NOW, DisruptionKind.DRAIN, DisruptionKind.ROLLOUT)
         keys = [key for key, count in running.items() if is_counted or count < len(self.running[key])]
         obstacles = self._diagnosed(disruption, result, keys) if keys else {}
         return [
-            RiskImpact(key, disruption, _effect(event, running[key]), running[key], obstacle)
+            RiskImpact(key, disruption, _effect(kind, running[key]), running[key], obstacle)
             for key, obstacle in obstacles.items()
         ]
 
 
-def _effect(event: RiskEvent, running: int) -> RiskEffect:
-    if event is RiskEvent.NOW:
+def _effect(kind: DisruptionKind, running: int) -> RiskEffect:
+    if kind is DisruptionKind.NOW:
         return RiskEffect.STUCK
-    if event is RiskEvent.DRAIN:
+    if kind is DisruptionKind.DRAIN:
         return RiskEffect.BLOCKS_MAINTENANCE
     return RiskEffect.DEGRADED if running else RiskEffect.DOWN
 

@@ -19,7 +19,7 @@ from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, retu
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.baseline import cause_key, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
 from kschedctl.whatif.scenarios.registry import ExpectationType, object_schema
@@ -92,7 +92,7 @@ def check_drainable(
         observer.progress("drains", done_count, len(node_batches))
         if spare_nodes.covers_drain(node_batch):
             continue
-        drain = Disruption(RiskEvent.DRAIN, tuple(node_batch))
+        drain = Disruption(DisruptionKind.DRAIN, tuple(node_batch))
         with drain.trial(
             simulation_result.simulator, measures_slack=simulation_result.spec.measures_slack
         ) as drain_result:

@@ -20,7 +20,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.orders import DEFAULT_ORDERS
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.baseline import cause_of
 from kschedctl.whatif.scenarios.impact import Impact
@@ -69,7 +69,7 @@ def _blocked_evictions(result: SimulationResult) -> dict[WorkloadKey, str]:
     reasons: dict[WorkloadKey, str] = {}
     guarded_nodes = dict(_guarded_nodes(result.api_state))
     for node in dict.fromkeys(guarded_nodes.values()):
-        with Disruption(RiskEvent.DRAIN, (node,)).trial(result.simulator) as drain_result:
+        with Disruption(DisruptionKind.DRAIN, (node,)).trial(result.simulator) as drain_result:
             assert isinstance(drain_result, DrainSimulation)
             blocking = drain_result.blocking_pdbs
         for pdb in (pdb for pdb in blocking if pdb.pdb_name in guarded_nodes):

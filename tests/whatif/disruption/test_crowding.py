@@ -10,7 +10,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.support import manifests as m
 from tests.support.builders import profile, session
@@ -82,8 +82,8 @@ def test_proven_trials_pass_in_the_simulation(sample_size):
         proof = SpareNodes(simulator, needs_slack=False)
         for name in filter(lambda name: simulator.api_state.pods_on([name]), names):
             is_proven = {
-                RiskEvent.NODE_LOSS: proof.covers_failure([name], FailMode.GONE),
-                RiskEvent.DRAIN: proof.covers_drain([name]),
+                DisruptionKind.NODE_LOSS: proof.covers_failure([name], FailMode.GONE),
+                DisruptionKind.DRAIN: proof.covers_drain([name]),
             }
             for kind in is_proven:
                 outcomes[is_proven[kind]] += 1
