@@ -160,7 +160,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         applies: Selects the objects of the release that are simulated.
         restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
         mismatches: The comparisons that each blocked workload fails.
-        recorded_refusals: The workloads that the cluster shows to be refused, which a simulation may not reproduce.
+        recorded_refusals: The workloads that the cluster shows to be refused, but no simulation or check does.
         rival_count: How many pending pods compete in the trials without belonging to the question.
         is_about_one_pod: Whether the command tries one pod, and says no if that needs preemption.
     """

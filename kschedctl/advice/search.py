@@ -112,7 +112,10 @@ class FixSearch:
 
         main_fix = build_fix(trials, simulations, _GENERATORS)
         blocked_workloads = trials.failures(simulations).blocked.union(question_failures.refused)
-        all_stay_blocked = bool(blocked_workloads) and blocked_workloads <= main_fix.remaining
+        # If only the cluster has recorded a refusal, no trial can show that a fix ends it.
+        unverified_workloads = trials.question.recorded_refusals
+        fixable_workloads = blocked_workloads - unverified_workloads
+        all_stay_blocked = bool(blocked_workloads) and fixable_workloads <= main_fix.remaining
         if not main_fix.steps or all_stay_blocked:
             return []
 
@@ -127,10 +130,8 @@ class FixSearch:
             fixes.sort(key=lambda fix: fix.risk is not Risk.SAFE or fix.depends_on_order)
         fixes.sort(key=_only_restores_lowered_requests, reverse=True)
 
-        # If the cluster has recorded a refusal that the simulation does not reproduce, no trial shows that it ends.
-        unverified_workloads = trials.question.recorded_refusals - blocked_workloads
         answer = CommandAnswer(passes=not unverified_workloads, remaining=unverified_workloads)
-        return [within(self._ready_for_report(fix, blocked_workloads), answer) for fix in fixes]
+        return [within(self._ready_for_report(fix, fixable_workloads), answer) for fix in fixes]
 
     def _fix_from_options(self, options_per_failure: Sequence[Steps]) -> list[Fix]:
         """Fix failed checks that offer their own steps, by picking one step for each failure.

@@ -37,6 +37,7 @@ from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -154,12 +155,29 @@ class _Asked(Struct, frozen=True, dict=True):
     def find_failures(self, result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
         if self.simulation.problem(result):
             return QuestionFailures([self.simulation])
-        caveats = list(self.cluster.summary.caveats)
-        if self.refused:  # only a check reproduces some refusals
-            release_caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
-            caveats += (caveat for caveat in release_caveats if set(caveat.workloads) & set(map(str, self.refused)))
+        caveats = [*self.cluster.summary.caveats, *self._checks_of_refused(result, inputs.release)]
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
         return failures_of_checks(caveats, is_blocked=not (deletes_old_pods or all(self._fit_alone(inputs))))
+
+    def _checks_of_refused(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
+        """Return the findings about the `refused` workloads, because only a check reproduces some refusals."""
+        if not self.refused:
+            return []
+        names = set(map(str, self.refused))
+        caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, release))
+        return [caveat for caveat in caveats if not names.isdisjoint(caveat.workloads)]
+
+    def refused_only_on_record(self, result: SimulationResult) -> frozenset[WorkloadKey]:
+        """Return the `refused` workloads whose refusal neither the simulation nor a check reproduces.
+
+        The simulation creates their pods, which may then lack a node. A fix for that leaves the refusal in place.
+        """
+        without_node = {pod.workload for pod in result.unscheduled}
+        reasons = ((pod.workload, pod.reason) for pod in result.unscheduled if pod.record is None or pod.blocked)
+        reproduced = {workload for workload, reason in reasons if reason and reason.code not in CONSEQUENCES}
+        reproduced |= {rollout.workload for rollout in result.stuck_rollouts} - without_node
+        reproduced |= failures_of_checks(self._checks_of_refused(result, self.release)).refused.keys()
+        return frozenset(self.refused) - reproduced
 
     def _fit_alone(self, inputs: TrialInputs) -> Iterator[bool]:
         """Try each applied Deployment as the command does: one pod beside the old ones, or else its whole rollout."""
@@ -288,7 +306,7 @@ def fixes_for_all(
         question = whole_question(
             cluster, asked.release, options, first, asked.simulation.question, asked.find_failures
         )
-        question = replace(question, applies=asked.applies, recorded_refusals=frozenset(refused))
+        question = replace(question, applies=asked.applies, recorded_refusals=asked.refused_only_on_record(first))
         trials = Trials(question, len(first.tasks), first)
         return FixSearch(trials).for_question(trials.ask_question(()))
     return []

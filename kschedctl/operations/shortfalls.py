@@ -128,9 +128,10 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
 def _refused_workloads(reports: Sequence[Explanation]) -> tuple[list[WorkloadKey], bool]:
     """Return the workloads whose pods are refused, and whether that is all. No simulation shows a failure to start."""
     causes = [
-        report.shortfall
+        shortfall
         for report in reports
-        if report.shortfall and report.shortfall.blocked_by.code not in CONSEQUENCES
+        if (shortfall := report.shortfall)
+        and (shortfall.blocked_by.code not in CONSEQUENCES or shortfall.blocked_by.stage == "start")
     ]
     refused = [cause.workload for cause in causes if cause.blocked_by.stage == "create"]
     keys = dict.fromkeys(WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in refused)

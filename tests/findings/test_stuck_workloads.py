@@ -260,3 +260,43 @@ def test_step_for_a_pod_on_a_dead_node_releases_it(tmp_path):
     write_list(path, [node, db, s.pod("db-0", db, deletionTimestamp=s.ago(1))])
     (report,) = explain_stuck(Cluster.load(str(path)))
     assert "node.kubernetes.io/out-of-service" in report.shortfall.blocked_by.next_step
+
+
+TOO_LARGE_TOGETHER = m.pod_spec(3000)
+REFUSALS_ON_RECORD = {
+    "webhook": s.DENIED,
+    "quota that the input lacks": "exceeded quota: team, requested: cpu=3, used: cpu=40, limited: cpu=40",
+}
+
+
+def fixes_in(run, *arguments):
+    report = json.loads(run(*arguments, "-o", "json").out)
+    return [fix for item in report.get("items", [report]) for fix in item["fixes"]] + report.get("fixes", [])
+
+
+@pytest.mark.parametrize("selection", [(), ("deploy/web", "-n", "shop")], ids=["all", "named"])
+@pytest.mark.parametrize("refusal", REFUSALS_ON_RECORD)
+def test_more_nodes_do_not_fix_a_refusal_that_only_the_cluster_has_recorded(run, refusal, selection):
+    path = cluster_file(s.deployment("web", 5, TOO_LARGE_TOGETHER, failure=REFUSALS_ON_RECORD[refusal]))
+    assert [fix for fix in fixes_in(run, "explain", *selection, "-c", path) if fix["helps"]] == []
+
+
+def test_later_replicas_of_a_stateful_set_do_not_stand_in_for_its_recorded_refusal(run):
+    database = s.observed(m.stateful_set("db", 5, TOO_LARGE_TOGETHER, namespace=m.NAMESPACE), replicas=0)
+    path = cluster_file([database, refused(database)])
+    assert [shortfall.blocked_by.code for shortfall in shortfalls(path)] == ["failed-create"]
+    assert [fix for fix in fixes_in(run, "explain", "-c", path) if fix["helps"]] == []
+
+
+def test_more_nodes_do_not_finish_a_rollout_whose_pod_is_not_ready(run):
+    web, replica_set = s.deployment("web", 4, TOO_LARGE_TOGETHER, conditions=STALLED)
+    path = cluster_file([web, replica_set, s.pod("web-1", replica_set, ready=False)])
+    report = json.loads(run("explain", "deploy/web", "-n", "shop", "-c", path, "-o", "json").out)
+    assert {fix["proof"] for fix in report["fixes"]} == {"partial"}
+
+
+def test_fix_for_a_reproduced_refusal_also_adds_the_nodes_that_the_pods_need(run):
+    failure = REFUSALS_ON_RECORD["quota that the input lacks"]
+    path = cluster_file([*s.deployment("web", 5, TOO_LARGE_TOGETHER, failure=failure), m.quota({"requests.cpu": "1"})])
+    first_fix = fixes_in(run, "explain", "-c", path)[0]
+    assert (first_fix["proof"], set(first_fix["kinds"])) == ("passes", {"quota", "new-node"})
