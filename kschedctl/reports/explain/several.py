@@ -234,7 +234,7 @@ def _total_shortfall(reports: Sequence[Explanation], answer: Answer) -> Iterator
     workloads = {status.workload for status in statuses if status.lacking}
     if len(workloads) > 2 and len(set(map(cause_key, answer.blocked))) > 1:
         pods = plural(sum(status.lacking for status in statuses), "pod")
-        yield f"In total, {len(workloads):,} workloads are short of {pods}."
+        yield f"With the other causes, {len(workloads):,} workloads are short of {pods}."
 
 
 def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator[str]:
