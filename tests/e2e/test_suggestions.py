@@ -333,7 +333,8 @@ def test_fewer_devices_fix_schedules_dra_pod(cluster, kind, source):
         m.manifest(api, source, "gpu", m.NAMESPACE, spec=claim if source == "ResourceClaim" else {"spec": claim}),
         web(kind, m.pod_spec(500, resourceClaims=[{"name": "gpu", f"r{source[1:]}Name": "gpu"}])),
     )
-    run_fix(cluster, "devices")
+    # If the controller replaces a deleted pod, correcting the template to the slice's count comes first.
+    run_fix(cluster, "setting" if kind in ("Deployment", "StatefulSet") else "devices")
     cluster.expect(web=Pods(running=1))
     assert "count: 2" in backups(cluster)
 

@@ -38,7 +38,7 @@ def test_new_node_resumes_a_rollout(cluster, kind, cpu):
     cluster.settle(lambda: cluster.nodes_of("web").count("b1") == 2 - stuck)
     cluster.expect(web=Pods(running=2 - (stuck and kind is m.stateful_set), pending=stuck))
     applied.check(passed=not stuck, pending=stuck)
-    alone.check_caveat("workload-unfinished", expected=stuck)
+    alone.check(passed=not stuck, pending=stuck)
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_raised_quota_releases_missing_pods(cluster):
     prediction = cluster.snapshot().predict("simulate", "-f", cluster.write(raised))
     cluster.apply(raised)
     cluster.expect(web=Pods(running=1, pending=1))
-    prediction.check_caveat("workload-unfinished")
+    prediction.check(passed=False, pending=1)
 
 
 @pytest.mark.parametrize("kind", [m.deployment, partial(m.stateful_set, podManagementPolicy="Parallel")])
