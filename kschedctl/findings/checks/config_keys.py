@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.object_names import ClusterNames
+from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.references import CONFIG_MISSING
 from kschedctl.findings.finding import Finding, blocker_if
 from kschedctl.findings.registry import runs_on
@@ -17,6 +18,7 @@ from kschedctl.findings.requested_pods import RequestedPod, requested_pods
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.json_patch import pointer_tokens
+from kschedctl.objects.kinds import NAMED_KINDS
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, RequiredKey, required_keys
 from kschedctl.objects.report_object import Setting
@@ -50,6 +52,9 @@ def missing_keys(created: CreatedPods) -> Iterator[Finding]:
             if requested.is_needed or is_removed:
                 reported.add(requested.workload)
                 yield _finding(created, requested, required, keys[source], is_removed=is_removed)
+                if not is_removed:  # only the list of names shows whether the object is new
+                    name_lists = (kind for kind in NAMED_KINDS if kind.kind == required.kind)
+                    yield from failed_list_findings(created.cluster.headers, name_lists)
 
 
 def _keys_by_object(documents: Iterable[Mapping[str, Any]], default_namespace: str) -> _KeysByObject:
@@ -78,7 +83,9 @@ def _finding(
 ) -> Finding:
     workload = requested.workload
     source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
-    is_certain = requested.is_needed and (is_removed or _is_new(source, created))
+    # If its kind could not be listed, a workload only seems new, and its running pods may stay.
+    may_exist = any(gap.kind.kind == workload.kind for gap in created.cluster.gaps.values())
+    is_certain = requested.is_needed and not may_exist and (is_removed or _is_new(source, created))
     flaw = "which this change removes" if is_removed else "whose manifest lacks it"
     evidence = ["A new pod does not start without it."]
     if similar_key := closest_name(required.key, sorted(present_keys)):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.admission.validation.field import Field
+from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
@@ -12,7 +13,7 @@ from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -43,7 +44,10 @@ def absent_csi_drivers(created: CreatedPods) -> Iterator[Finding]:
         if requested.is_needed and requested.pod.spec.volumes
         for driver in _drivers_of(requested.pod, objects)
     )
-    if not workloads_by_driver or not _shows_drivers(created.cluster):
+    if not workloads_by_driver:
+        return
+    if not _shows_drivers(created.cluster):
+        yield from failed_list_findings(created.cluster.headers, [KIND_BY_TYPE[CsiNode], KIND_BY_TYPE[CsiDriver]])
         return
     installed = _installed_drivers(created)
     may_be_installed = _may_install_driver(created.session.admission_inputs.release)

@@ -55,7 +55,8 @@ def unstartable_pods(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _first_mistake(requested: RequestedPod, created: CreatedPods) -> Finding | None:
-    pod, key = requested.pod, requested.workload
+    pod = requested.pod
+    key = requested.workload
     session = created.session
     loaded = loaded_records(session.autoscaling.loaded).store
     if (document := _changed_document(requested, loaded)) is None:
