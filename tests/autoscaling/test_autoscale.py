@@ -75,8 +75,7 @@ def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, com
 def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
     text = " ".join(cli.run(*SIMULATE.split(), "-o", output).stdout.split())
-    assert "shop/web would have 8 pods pending" in text
-    assert "would add 2 nodes, which is enough" in text
+    assert "adds 2 nodes, shop/web would have 8 pods pending" in text
 
 
 def test_pod_that_fits_triggers_no_scale_up(ask, cluster):

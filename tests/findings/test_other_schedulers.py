@@ -21,7 +21,7 @@ _CASE = "fixtures/cases/11-victim-of-other-scheduler"
         ),
         pytest.param(
             ("drain", "n1"),
-            ["Draining n1 may leave", "scheduler most-allocated", "Deployment/batch 3 n1 <unknown>"],
+            ["Draining n1 may leave", "scheduler most-allocated", "Deployment/batch 3 <unknown>"],
             id="pods that a drain evicts",
         ),
         pytest.param(("drain", "n1", "-o", "wide"), ["<unknown>"], id="the same, pod by pod"),

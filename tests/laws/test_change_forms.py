@@ -67,5 +67,10 @@ def test_scale_equals_an_edit_of_the_replicas(trial, hpa_maximum, replicas):
     patch = m.manifest("apps/v1", "Deployment", "web", m.NAMESPACE, spec={"replicas": replicas})
     question = "simulate --ignore-pending"
     scaled = ask(question, Change("scale", f"{WEB}={replicas}"))
-    assert_same_verdict(scaled, ask(f"{question} -f {write_objects('edited.json', [edited])}"))
-    assert_same_verdict(scaled, ask(question, Change(trial.rng.choice(["patch", "strategic-patch"]), patch)))
+    applied = ask(f"{question} -f {write_objects('edited.json', [edited])}")
+    assert_same_verdict(applied, ask(question, Change(trial.rng.choice(["patch", "strategic-patch"]), patch)))
+    if hpa_maximum is not None and replicas < State().replicas:
+        # An edit leaves the HPA's count in place. Only --scale frees capacity, which the HPA may take back.
+        assert scaled.open_findings == applied.open_findings | {"replicas-not-applied"}
+    else:
+        assert_same_verdict(scaled, applied)

@@ -103,8 +103,8 @@ def test_every_part_is_on_the_screen_and_lists_are_counted(count):
     assert all(
         part in text for part in ("EVIDENCE", "LOSS", "STEP", "kubectl get pods", "cause-0", "doubt-0", "pod-0")
     )
-    for noun in ("cause", "doubt", "pod"):
-        omitted = re.search(rf"(\d+) more {noun}", text)
+    for noun, counted_as in (("cause", "cause"), ("doubt", "caveat"), ("pod", "pod")):
+        omitted = re.search(rf"(\d+) more {counted_as}", text)
         assert text.count(f"{noun}-") + (int(omitted[1]) if omitted else 0) == count == wide_text.count(f"{noun}-")
 
 
