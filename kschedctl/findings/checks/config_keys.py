@@ -6,7 +6,7 @@ Snapshots store no keys, so nothing is known about the objects that only the clu
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.object_names import ClusterNames
@@ -31,9 +31,18 @@ _KINDS: Final = ("ConfigMap", "Secret")
 _KeysByObject = dict[WorkloadKey, set[str]]
 
 
+class _MissingKey(NamedTuple):
+    """A key that a pod requires, but that the manifest of its `source` lacks. `is_removed` if the base had it."""
+
+    required: RequiredKey
+    source: WorkloadKey
+    present_keys: set[str]
+    is_removed: bool
+
+
 @runs_on(CreatedPods)
 def missing_keys(created: CreatedPods) -> Iterator[Finding]:
-    """Report the first key of each workload that the manifest of its ConfigMap or Secret lacks."""
+    """Report one key of each workload that the manifest of its ConfigMap or Secret lacks, a certain one first."""
     release = created.session.admission_inputs.release
     documents = release.raw_input.documents if release.raw_input else ()
     keys = _keys_by_object((document.data for document in documents), release.namespace)
@@ -42,19 +51,27 @@ def missing_keys(created: CreatedPods) -> Iterator[Finding]:
     base_keys = _keys_by_object(release.base_documents, release.namespace)
     reported = set[WorkloadKey]()
     for requested in created.cached(requested_pods):
-        spec = requested.pod.spec
-        for required in required_keys(spec.written) if isinstance(spec, ManifestPodSpec) else ():
-            source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
-            # An object without any data is a placeholder that a controller or a hook fills.
-            if not keys.get(source) or required.key in keys[source] or requested.workload in reported:
-                continue
-            is_removed = required.key in base_keys.get(source, ())
-            if requested.is_needed or is_removed:
-                reported.add(requested.workload)
-                yield _finding(created, requested, required, keys[source], is_removed=is_removed)
-                if not is_removed:  # only the list of names shows whether the object is new
-                    name_lists = (kind for kind in NAMED_KINDS if kind.kind == required.kind)
-                    yield from failed_list_findings(created.cluster.headers, name_lists)
+        if requested.workload in reported or not (missing := list(_keys_missing_for(requested, keys, base_keys))):
+            continue
+        reported.add(requested.workload)
+        gravest = next((key for key in missing if _is_certain(key, requested, created)), missing[0])
+        yield _finding(gravest, requested, created)
+        # Only the list of names shows whether an object is new.
+        open_kinds = {key.source.kind for key in missing if not key.is_removed}
+        name_lists = (kind for kind in NAMED_KINDS if kind.kind in open_kinds)
+        yield from failed_list_findings(created.cluster.headers, name_lists)
+
+
+def _keys_missing_for(requested: RequestedPod, keys: _KeysByObject, base_keys: _KeysByObject) -> Iterator[_MissingKey]:
+    spec = requested.pod.spec
+    for required in required_keys(spec.written) if isinstance(spec, ManifestPodSpec) else ():
+        source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
+        if source not in keys or required.key in keys[source]:
+            continue
+        is_removed = required.key in base_keys.get(source, ())
+        # An object that never had data is a placeholder that a controller or a hook fills.
+        if is_removed or (requested.is_needed and keys[source]):
+            yield _MissingKey(required, source, keys[source], is_removed)
 
 
 def _keys_by_object(documents: Iterable[Mapping[str, Any]], default_namespace: str) -> _KeysByObject:
@@ -78,20 +95,27 @@ def _is_new(source: WorkloadKey, created: CreatedPods) -> bool:
     return is_whole_list and f"{source.kind}/{source.name}" not in listed
 
 
-def _finding(
-    created: CreatedPods, requested: RequestedPod, required: RequiredKey, present_keys: set[str], *, is_removed: bool
-) -> Finding:
-    workload = requested.workload
-    source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
+def _is_certain(missing: _MissingKey, requested: RequestedPod, created: CreatedPods) -> bool:
+    """Return whether a pod is created, and nothing else can supply its key."""
     # If its kind could not be listed, a workload only seems new, and its running pods may stay.
-    may_exist = any(gap.kind.kind == workload.kind for gap in created.cluster.gaps.values())
-    is_certain = requested.is_needed and not may_exist and (is_removed or _is_new(source, created))
+    may_exist = any(gap.kind.kind == requested.workload.kind for gap in created.cluster.gaps.values())
+    if may_exist or not requested.is_needed or not missing.present_keys:
+        return False
+    return missing.is_removed or _is_new(missing.source, created)
+
+
+def _finding(missing: _MissingKey, requested: RequestedPod, created: CreatedPods) -> Finding:
+    required, source, present_keys, is_removed = missing
+    workload = requested.workload
+    is_certain = _is_certain(missing, requested, created)
     flaw = "which this change removes" if is_removed else "whose manifest lacks it"
     evidence = ["A new pod does not start without it."]
     if similar_key := closest_name(required.key, sorted(present_keys)):
         evidence.append(f"The closest key is {similar_key}.")
     if not (is_certain or is_removed):
         evidence.append(f"The {source.kind} in the cluster may have further keys that someone else has added.")
+    if not present_keys:
+        evidence.append(f"The {source.kind} now has no data, so a controller or a hook may be meant to fill it.")
     path = (*template_path(workload.kind), *pointer_tokens(required.path))
     return CONFIG_MISSING.finding(
         f"{title_of(workload)} reads the key {required.key} of {source.kind} {source.name}, {flaw}",

@@ -66,7 +66,9 @@ def _first_mistake(requested: RequestedPod, created: CreatedPods) -> Finding | N
     # A live template lacks the names of its ports, so only a manifest shows that a probe's port is missing.
     must_be_ready = isinstance(pod.spec, ManifestPodSpec) and key.kind not in _KINDS_WITHOUT_READINESS
     volume_mode_of = partial(_volume_mode, pod, session.cluster.objects)
-    for mistake in start_mistakes(Field("", document)["spec"], volume_mode_of, must_be_ready=must_be_ready):
+    mistakes = start_mistakes(Field("", document)["spec"], volume_mode_of, must_be_ready=must_be_ready)
+    # A placeholder must not hide a mistake that fails the release whatever replaces it.
+    for mistake in sorted(mistakes, key=lambda mistake: not mistake.is_certain):
         tokens = [int(token) if token.isdecimal() else token for token in re.findall(r"\w+", mistake.field.path)]
         if _runs_with(key, pointer(*tokens), mistake.field.value, loaded):
             continue

@@ -74,6 +74,10 @@ CASES["pod-cannot-start"] = {
     "no memory limit": (NOTHING, memory_limit("0")),
     "readiness port": (BLOCKER, simulate([web(**probed("readinessProbe", "http"))])),
     "startup port": (BLOCKER, simulate([web(**probed("startupProbe", "http", "tcpSocket"))])),
+    "placeholder before a wrong port": (
+        BLOCKER,
+        with_container(image="app:${TAG}", readinessProbe={"httpGet": {"port": "http"}}),
+    ),
     "named port": (NOTHING, simulate([web(**probed("readinessProbe", "web"))])),
     "other port number": (NOTHING, simulate([web(**probed("readinessProbe", 8080))])),
     "liveness port": (NOTHING, simulate([web(**probed("livenessProbe", "http"))])),
@@ -131,11 +135,11 @@ def mounting(source, *, is_mounted=True):
     return web(volumes=[{"name": "files", **source}], **container(volumeMounts=mounts))
 
 
-def without_key(kind, *cluster):
+def without_key(kind, *cluster, kept=("b",)):
     """Return a gate whose change removes the key that a workload reads."""
     field = "data" if kind == "ConfigMap" else "stringData"
     workload = web(**reading(kind, "mode"))
-    base, head = (core(kind, "settings", **{field: dict.fromkeys(keys, "1")}) for keys in (["mode", "b"], ["b"]))
+    base, head = (core(kind, "settings", **{field: dict.fromkeys(keys, "1")}) for keys in (["mode", *kept], kept))
     return Case("gate --orders 1 --base base.json", [*NODES, *cluster], [head, workload], base=[base, workload])
 
 
@@ -143,6 +147,7 @@ ALL_CONFIG_MAPS = core("ConfigMap", "kube-root-ca.crt")
 SETTINGS = core("ConfigMap", "settings", data={"mode": "fast"}, binaryData={"logo": "AA=="})
 SECRET = core("Secret", "settings", data={"user": "AA=="}, stringData={"password": "hunter2"})
 ITEMS = {"configMap": {"name": "settings", "items": [{"key": "mod", "path": "mode"}]}}
+SECRET_ITEMS = {"secret": ITEMS["configMap"]}
 MISSING_KEYS = {
     "key of a new ConfigMap": (BLOCKER, simulate([SETTINGS, web(**reading("ConfigMap", "mod"))], [ALL_CONFIG_MAPS])),
     "key exists": (NOTHING, simulate([SETTINGS, web(**reading("ConfigMap", "mode"))], [ALL_CONFIG_MAPS])),
@@ -161,6 +166,11 @@ MISSING_KEYS = {
     "projected key": (BLOCKER, simulate([SETTINGS, mounting({"projected": {"sources": [ITEMS]}})], [ALL_CONFIG_MAPS])),
     "key in an unused volume": (NOTHING, simulate([SETTINGS, mounting(ITEMS, is_mounted=False)], [ALL_CONFIG_MAPS])),
     "removed key": (BLOCKER, without_key("Secret")),
+    "only key removed": (UNKNOWN, without_key("ConfigMap", kept=())),
+    "uncertain key before a certain one": (
+        BLOCKER,
+        simulate([SECRET, SETTINGS, mounting({"projected": {"sources": [SECRET_ITEMS, ITEMS]}})], [ALL_CONFIG_MAPS]),
+    ),
     "removed key of running pods": (
         UNKNOWN,
         without_key("ConfigMap", *app("web", "a1", pod=reading("ConfigMap", "mode"))),
