@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -17,9 +18,8 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes
-from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.claims import ClaimKey, claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 from kschedctl.scheduler.volumes.multi_attach import (
@@ -34,9 +34,13 @@ from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.simulator import Simulator
 
 MULTI_ATTACH = register(
     "multi-attach",
@@ -46,6 +50,13 @@ MULTI_ATTACH = register(
     "scores put both on one node, or if the input does not show whether the volume attaches.",
     "{} is in use on another node",
     "Give each pod its own PVC, use a ReadWriteMany volume, or keep the pods that share it on one node",
+)
+NEW_PVC_SHARED = register(
+    "new-pvc-shared",
+    Stage.START,
+    Weight.NOTE,
+    "Pods share a new ReadWriteOnce PVC. They go to one node while its volume is provisioned, but later pods may not.",
+    "a later pod may be unable to mount {}",
 )
 RECREATE_STEP = (
     "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod releases the volume "
@@ -96,18 +107,19 @@ def refused_claims(created: CreatedPods) -> Iterator[Finding]:
                 workloads = (
                     [created.simulator.api_state.workload_of(source_pod)] if created.simulator and source_pod else []
                 )
-                if finding := _not_provisioned(claim, cluster, workloads):
+                if finding := _not_provisioned(claim, created.session, workloads):
                     reported_owners.add(owner)
                     yield finding
                     break
 
 
 def _not_provisioned(
-    claim: PersistentVolumeClaim, cluster: ClusterState, workloads: Sequence[WorkloadKey]
+    claim: PersistentVolumeClaim, session: Session, workloads: Sequence[WorkloadKey]
 ) -> Finding | None:
     """Return the finding for a PVC that its provisioner would refuse, unless an existing PV binds it."""
     from kschedctl.causes.volumes.refused_claims import has_matching_volume, provisioner_refusal  # few PVCs need it
 
+    cluster = session.cluster
     is_assumed = (claim.namespace, claim.name) in ClusterStorage.of(cluster).assumed.node_by_claim
     is_simulated = claim.spec.volume_name == simulated_volume_name(claim) and claim.status.phase != "Bound"
     if not (is_assumed or is_simulated) and (claim.spec.volume_name or has_matching_volume(claim, cluster.objects)):
@@ -115,9 +127,11 @@ def _not_provisioned(
     cause = provisioner_refusal(claim, cluster.objects)
     if cause is None or cause.storage_class.volume_binding_mode != "WaitForFirstConsumer":
         return None
+    key = WorkloadKey("PersistentVolumeClaim", claim.namespace, claim.name)
     return PVC_NOT_PROVISIONED.finding(
         cause.text(),
-        [WorkloadKey("PersistentVolumeClaim", claim.namespace, claim.name)],
+        [key],
+        place=session.admission_inputs.release.locate_field(key, tuple(cause.field.split("."))),
         evidence=cause.evidence(),
         next_step=cause.hint(),
         blocks=workloads,
@@ -183,9 +197,7 @@ def volumes_shared_by_chance(created: CreatedPods) -> Iterator[Finding]:
         affinity = pod.pod.spec.affinity
         if pod.pod.source is None or pod.pod.node_name or (affinity and affinity.pod_affinity):
             continue
-        with created.session.deciding(pod) as decision:
-            node_count = 0 if decision.feasible is None else len(decision.feasible)
-        if node_count > 1:
+        if (node_count := _feasible_node_count(created.session, pod)) > 1:
             yield MULTI_ATTACH.finding(
                 f"PVC {claim.name} is ReadWriteOnce, and no rule keeps the pods that share it on one node",
                 [WorkloadKey("PersistentVolumeClaim", *claim)],
@@ -193,6 +205,34 @@ def volumes_shared_by_chance(created: CreatedPods) -> Iterator[Finding]:
                 weight=Weight.UNKNOWN,
                 blocks=[created.simulator.api_state.workload_of(pod.pod.source)],
             )
+        elif claim in ClusterStorage.of(created.session.cluster).assumed.node_by_claim:
+            yield from _shared_while_provisioning(created.simulator, claim, pod)
+
+
+def _shared_while_provisioning(simulator: Simulator, claim: ClaimKey, pod: PodRecord) -> Iterator[Finding]:
+    """Report a PVC whose selected node keeps its pods together, which ends once the PVC is bound."""
+    with simulator.fork() as fork:
+        fork.api_state.commit_claims()
+        fork.sync()
+        node_count = _feasible_node_count(fork.session, pod)
+    if node_count > 1:
+        key = WorkloadKey("PersistentVolumeClaim", *claim)
+        yield NEW_PVC_SHARED.finding(
+            f"the pods that share ReadWriteOnce PVC {key.full_name} can run on only one node, and a later one "
+            "may not start",
+            [key],
+            evidence=[
+                "The first pods all go to the node for which the volume is provisioned.",
+                f"After that, a new pod can go to any of {node_count} nodes, as in the next rollout (Multi-Attach).",
+            ],
+            next_step=MULTI_ATTACH.next_step,
+            place=simulator.session.admission_inputs.release.locate_field(key, ("spec", "accessModes")),
+        )
+
+
+def _feasible_node_count(session: Session, pod: PodRecord) -> int:
+    with session.deciding(pod) as decision:
+        return 0 if decision.feasible is None else len(decision.feasible)
 
 
 @runs_on(SinglePod)

@@ -101,6 +101,21 @@ CASES["multi-attach"] = {
     "no failure": (NOTHING, expect(DRAINABLE, attached(), options=UNREACHABLE)),
 }
 
+
+def sharing_new_claim(replicas, *, zone_of_second_node="a", attaches=True, **fields):
+    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attaches})
+    nodes = [m.node("a1"), m.node("n2", zone_of_second_node)]
+    return simulate([CLAIM, web(replicas, **MOUNT, **fields)], [m.storage_class(), driver], nodes=nodes)
+
+
+CASES["new-pvc-shared"] = {
+    "two replicas": (NOTE, sharing_new_claim(2)),
+    "one replica": (NOTHING, sharing_new_claim(1)),
+    "kept on one node": (NOTHING, sharing_new_claim(2, **ON_A1)),
+    "one node in the volume's zone": (NOTHING, sharing_new_claim(2, zone_of_second_node="b")),
+    "no attachment": (NOTHING, sharing_new_claim(2, attaches=False)),
+}
+
 OS = "kubernetes.io/os"
 MIXED = [labeled(m.node("a1", cpu=16000), {OS: "linux"}), labeled(B1, {OS: "windows"})]
 POD_LEVEL = {"resources": {"requests": {"cpu": "1"}}}
