@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, join_with_or, plural
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.header import already_pending_facts
@@ -108,6 +109,13 @@ def excused_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
 def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     """Return a row for each margin that the change loses."""
     return [("margin lost", margin.message) for margin in scenario.impact.lost_margins] if scenario.impact else []
+
+
+def lost_margins_text(scenarios: Sequence[ScenarioResult]) -> str:
+    """Return words such as `its safety margin for a drain`, or an empty string if the change loses none."""
+    kinds = {margin.kind for scenario in scenarios if scenario.impact for margin in scenario.impact.lost_margins}
+    disruptions = ["drain" if kind == "drain" else f"{kind} loss" for kind in sorted(kinds)]
+    return f"its safety margin for a {join_with_or(disruptions)}" if kinds else ""
 
 
 def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:

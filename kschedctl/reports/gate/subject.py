@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
 from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
@@ -65,10 +65,10 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     """Word the result. The `scenarios` that fail come first."""
     first = scenarios[0]
     is_release = len(scenarios) == 1 and first.is_default
-    margins = {margin for scenario in scenarios for margin in sentences.margin_rows(scenario)}
+    margins = sentences.lost_margins_text(scenarios)
     result = sentences.verdict(report)
     if margins and report.passed:
-        result += f", but the cluster loses {plural(len(margins), 'safety margin')}"
+        result += f", but the cluster loses {margins}"
     leading = [] if first.blockers else failing_workloads(first)[:1]
     warnings = [text for entry in leading for text in disruption_sentences(first, entry)]
     warnings += (warning for scenario in scenarios for warning in _warnings(scenario))
@@ -159,7 +159,7 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
     yield from lost_pod_warnings(simulation)
     margins = [as_sentence(text) for _, text in sentences.margin_rows(scenario)]
     if margins and not scenario.passed:
-        yield f"The cluster also loses {plural(len(margins), 'safety margin')}."
+        yield f"The cluster also loses {sentences.lost_margins_text([scenario])}."
     yield from margins
     findings = scenario.findings
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
