@@ -1,4 +1,4 @@
-"""The names by which accelerators appear as extended resources, DRA drivers and taint keys."""
+"""The names of accelerators as extended resources, DRA drivers and taint keys, and the node types that have none."""
 
 from __future__ import annotations
 
@@ -26,3 +26,31 @@ ACCELERATORS: Final = (
 def names_accelerator(text: str) -> bool:
     """Return whether a text contains the name of an accelerator."""
     return re.search("|".join(row.pattern for row in ACCELERATORS), text) is not None
+
+
+class TypesWithoutAccelerators(ProductFact, frozen=True):
+    """The common instance types of a cloud that cannot have an accelerator. `pattern` matches their whole names."""
+
+    pattern: str
+
+
+TYPES_WITHOUT_ACCELERATORS: Final = (
+    TypesWithoutAccelerators(
+        r"[cmrt][3-8][a-z-]*\.(nano|micro|small|medium|large|\d*xlarge)",
+        source="aws/karpenter-provider-aws 1d927085d: website/content/en/docs/reference/instance-types.md",
+    ),
+    TypesWithoutAccelerators(
+        r"(e2|n[24]|c[234]|t2)[ad]?-(micro|small|medium|(standard|highmem|highcpu)-\d+)",
+        source="https://cloud.google.com/compute/docs/gpus/about-gpus",
+    ),
+    TypesWithoutAccelerators(
+        r"Standard_[BDEF]S?\d.*",
+        source="MicrosoftDocs/azure-compute-docs 1870481f82: articles/virtual-machines/sizes/overview.md",
+    ),
+)
+
+
+def may_have_device(instance_type: str, resource: str) -> bool:
+    """Return False if an extended resource is an accelerator, and the instance type is known to have none."""
+    has_no_accelerator = any(re.fullmatch(row.pattern, instance_type) for row in TYPES_WITHOUT_ACCELERATORS)
+    return not (has_no_accelerator and names_accelerator(resource))

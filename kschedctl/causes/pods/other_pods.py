@@ -37,7 +37,7 @@ from kschedctl.scheduler.plugins.explanations.formatting import selector_text, t
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.whatif.own_nodes import marks_out_of_service
-from kschedctl.workloads import WorkloadKey, replica_count
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
@@ -50,6 +50,7 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
         node_count: The number of those nodes.
         needed: The number of values that the rule needs.
         spreads_over_zones: Whether another constraint decides the zone of a new node.
+        has_pods: Whether the workload already has pods in the cluster, whose anti-affinity outlasts an edit.
     """
 
     topology_key: str
@@ -57,6 +58,7 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
     node_count: int
     needed: int
     spreads_over_zones: bool
+    has_pods: bool = True
 
     @property
     def _is_spread(self) -> bool:
@@ -92,6 +94,8 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
         if self._is_spread:
             return f"Add {new_node}"
         change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
+        if not self.has_pods:
+            return f"Add {new_node}. Or, if replicas may share a {domain_noun(self.topology_key)}, {change}"
         rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete all pods"
         return (
             f"Add {new_node}. Or, at the cost of an outage, {change} and {rollout}, "
@@ -136,6 +140,7 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
         node_count=len(facts.nodes),
         needed=needed,
         spreads_over_zones=key != ZONE and any(constraint.topology_key == ZONE for constraint in hard_constraints),
+        has_pods=bool(facts.loaded.descendant_pods(workload_key(workload))),
     )
 
 
@@ -204,6 +209,8 @@ def _skew_remark(
     preposition = "on" if noun == "node" else "in"
     tally = f"{place} {verb} {plural(spread.minimum, 'matching pod')}"
     problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
+    if len(problems) > 1 and all(reason.cause.code == CauseCode.UNTOLERATED_TAINT for reason in obstacles):
+        problems = ["whose taints it does not tolerate"]
     return Remark(
         "EmptiestDomain",
         f"{tally} and {next_best} has {spread.counts[next_best_index]}, "

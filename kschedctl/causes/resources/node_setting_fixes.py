@@ -15,6 +15,7 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.well_known import INSTANCE_TYPE
+from kschedctl.products.accelerators import may_have_device
 from kschedctl.scheduler.cache.arrays import Ints
 
 _DEFAULT_MAX_PODS = 110
@@ -31,11 +32,26 @@ def node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Candida
     for resource_name, request in context.requests.items():
         is_extended_resource = "/" in resource_name
         if is_extended_resource and not context.allocatable(resource_name).any():
-            # The input does not show which node has the device, so assume the node with the most free cpu.
-            node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
-            fix_text = f"Install or repair the device plugin for {resource_name}"
-            patch = _allocatable_patch(context.cluster.nodes.names[node_row], resource_name, request)
-            yield (CandidateStep(FixKind.DEVICE_PLUGIN, fix_text, (patch,), node_row=node_row),)
+            yield from _install_device_plugin(context, node_rows, resource_name, request)
+
+
+def _install_device_plugin(
+    context: FixContext, node_rows: Ints, resource_name: str, request: int
+) -> Iterator[CandidateSteps]:
+    """Yield the candidate that makes one node advertise a resource, unless no node's type can have that device."""
+    nodes = context.cluster.nodes
+    possible_rows = [
+        row
+        for row in node_rows.tolist()
+        if may_have_device(nodes.objects[row].metadata.labels.get(INSTANCE_TYPE, ""), resource_name)
+    ]
+    if not possible_rows:
+        return
+    # The input does not show which node has the device, so assume the node with the most free cpu.
+    node_row = possible_rows[context.free("cpu")[possible_rows].argmax()]
+    fix_text = f"Install or repair the device plugin for {resource_name}"
+    patch = _allocatable_patch(nodes.names[node_row], resource_name, request)
+    yield (CandidateStep(FixKind.DEVICE_PLUGIN, fix_text, (patch,), node_row=node_row),)
 
 
 def _raise_pod_limit(context: FixContext, node_row: int) -> CandidateStep:

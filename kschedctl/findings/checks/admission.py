@@ -112,6 +112,7 @@ RUNTIME_CLASS_MISSING = register(
     "A new or replacement pod names a RuntimeClass that is not among those of the cluster.",
     "{} does not exist",
     "Correct runtimeClassName, or create that RuntimeClass before the pods",
+    asks_for_edit=True,
 )
 PRIORITY_CLASS_MISSING = register(
     "priority-class-missing",
@@ -120,6 +121,7 @@ PRIORITY_CLASS_MISSING = register(
     "A new or replacement pod names a PriorityClass that is not among those of the cluster.",
     "{} does not exist",
     "Correct priorityClassName, or create that PriorityClass before the release",
+    asks_for_edit=True,
 )
 PRIORITY_NEEDS_QUOTA = register(
     "priority-needs-quota",
