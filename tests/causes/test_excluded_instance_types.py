@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support import karpenter
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.karpenter import WITHOUT_POOLS, zonal_node_class, zonal_pool
@@ -94,3 +95,15 @@ def test_event_settles_it_until_the_pool_changes(ask, is_recorded, is_changed, c
     release = [pod(), big_pool("family In x2idn") if is_changed else old]
     _, report = ask("simulate -f release.json -c cluster.json --autoscale", release=release, cluster=cluster)
     assert report["cluster"]["scaleUp"]["noNode"][0]["reasons"][0]["code"] == code
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate", "gate", "gate --autoscale"])
+@pytest.mark.parametrize("has_all_types", [False, True])
+def test_pod_larger_than_all_nodes_may_get_a_larger_type(ask, command, has_all_types):
+    flags = "--no-fixes" + " --instance-types types.json" * has_all_types
+    cluster = [*karpenter.managed("a1", "a"), karpenter.pool(), karpenter.node_class()]
+    files = {"cluster": cluster, "pod": m.pod("p", m.pod_spec(96_000)), "types": TYPES}
+
+    _, report = ask(f"{command} -f pod.json -c cluster.json {flags}", **files)
+
+    assert ("--instance-types" in report["blocked"][0]["cause"]["nextStep"]) != has_all_types

@@ -201,6 +201,25 @@ def _with_unknown_pools(cause: BlockCause, pools: OwnPools) -> BlockCause:
     return cause.with_remarks(Remark("UnknownPool", "", f"{hint}. Otherwise, {lower_first(cause.hint())}"))
 
 
+def _with_larger_types(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Return `cause` with the fact that Karpenter may launch a larger node than any that the input shows.
+
+    That is no news for a pod of the cluster, which the real Karpenter has already had the chance to help.
+    """
+    pools = [reason.pool for reason in facts.pools.own if reason.lacks_types]
+    if cause.names_fault or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
+        return cause
+    if _fits_emptied_node(facts) or facts.loaded.find(Pod, facts.pod.name, facts.pod.namespace):
+        return cause
+    remark = Remark(
+        "UnknownTypes",
+        f"Karpenter may launch a larger node in NodePool {pools[0]}, "
+        "but the input shows only the instance types that are in use",
+        "Run this again with --autoscale, and pass your cloud's list of instance types with --instance-types",
+    )
+    return cause.with_remarks(remark)
+
+
 class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
     """No existing node could hold the pod, and the closest that an autoscaler could add has too little as well.
 
@@ -364,7 +383,7 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Return `cause` with why no node comes: first from the simulated autoscalers, then from the pod's Events."""
     cause = _with_own_pool(cause, facts.pools)
     cause = _with_group_label(cause, facts)
-    cause = _too_small_for_new_nodes(cause, facts) or cause
+    cause = _too_small_for_new_nodes(cause, facts) or _with_larger_types(cause, facts)
     if type(cause) is PoolDoesNotGrow and cause.owner and cause.reason in facts.pools.own:
         used_pools = {node.metadata.labels.get(NODE_POOL) for node in facts.session.cluster.nodes.objects}
         cause = replace(cause, is_pool_empty=cause.reason.pool not in used_pools)
