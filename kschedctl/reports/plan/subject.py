@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -107,7 +107,13 @@ def _result(report: NodePlan) -> str:
         return (
             f"Add {purchase_text(report)} to survive the loss of {failure_phrase(report.failed_without, report.rooms)}"
         )
-    return f"Add {purchase_text(report)} to schedule {pods}"
+    return f"Add {purchase_text(report)} to schedule {plural(_requested_pod_count(report), 'pod')}"
+
+
+def _requested_pod_count(report: NodePlan) -> int:
+    """Leave out the pods of the cluster's DaemonSets, which come with the new nodes and are no reason to add them."""
+    daemon_sets = (workload for workload in report.workloads if workload.kind == "DaemonSet" and not workload.source)
+    return report.pods - sum(workload.wanted for workload in daemon_sets) or report.pods
 
 
 def _added_nodes_text(report: NodePlan) -> str:
@@ -137,11 +143,19 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         yield gap or optimal_plan_sentence(has_prices=report.priced)
 
 
+def _offers_text(offers: Sequence[BoughtNodes | UselessShape]) -> str:
+    """Name the node types with their zones. If all types have the same zones, name those once."""
+    types = list(dict.fromkeys(offer.shape for offer in offers))
+    zones = sorted({offer.zone for offer in offers if offer.zone})
+    if len(zones) > 1 and len(offers) == len(types) * len(zones):
+        return f"{join_names(types)} in zones {join_names(zones)}"
+    return join_names([f"{offer.shape} in zone {offer.zone}" if offer.zone else offer.shape for offer in offers])
+
+
 def _warnings(report: NodePlan) -> Iterator[str]:
     offers: list[BoughtNodes | UselessShape] = [*report.nodes, *report.not_bought]
     if offers and any(not group.already_pending for group in report.homeless):
-        types = [f"{offer.shape} in zone {offer.zone}" if offer.zone else offer.shape for offer in offers]
-        yield f"The {'catalog only offers' if report.catalogue else 'only node types are'} {join_names(types)}."
+        yield f"The {'catalog only offers' if report.catalogue else 'only node types are'} {_offers_text(offers)}."
     if report.nodes and report.failed:
         yield "The nodes below were tried, and are not enough."
     elif report.nodes and report.placed < report.pods:
