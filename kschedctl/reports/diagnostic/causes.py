@@ -209,8 +209,8 @@ def _location(entry: Blocked) -> str:
     settings = entry.cause.settings[:2]
     if any(setting.source and not setting.file for setting in settings):
         return ""  # what has changed is in the cluster
-    if len({setting.path.rpartition("/")[2] for setting in settings}) == 1:
-        settings = settings[:1]  # Two objects clash in one field, such as hostPort, and the advice is for the first.
+    if all(setting.path.endswith("/hostPort") for setting in settings):
+        settings = settings[:1]  # the advice leaves the port to the pod that has it
     if any(setting.object and setting.object.kind != "Node" and not setting.file for setting in settings):
         return ""  # the advice may be about that object, such as a volume or a quota
     return next((setting_location(setting) for setting in settings if setting.file and setting.line), "")
