@@ -15,6 +15,8 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.pod_creation import PodCreation, uses_quota
 from kschedctl.simulation.session import Session
@@ -73,6 +75,8 @@ class Informer:
             watch_events.created = []
             watch_events.bound = []
             pods_to_retry = [replica for bound in bound_pods for replica in self.pod_creation.next_replica(bound.pod)]
+            # An ordered replica follows a ready one, whose PVCs are bound and no longer tie pods to its node.
+            shares_new_claim = any(map(self._mounts_provisioning_claim, pods_to_retry))
             self._put_nodes([default_node(new) for _, new in changes if isinstance(new, Node)])
             for old_pod, new_pod, pending_record in pods:
                 self._write_pod(old_pod, new_pod, pending_record)
@@ -82,6 +86,13 @@ class Informer:
             if self.run is not None and changes:
                 self.run.requeue_for_changes(changes)
             self.pod_creation.create(self.in_order_of_arrival(created_pods), pods_to_retry)
+            if shares_new_claim:
+                api_state.commit_claims()
+
+    def _mounts_provisioning_claim(self, replica: TrackedPod) -> bool:
+        """Return whether a pod has a PVC for which the scheduler has only selected a node so far."""
+        storage = self.session.cluster.known_extension(ClusterStorage)
+        return storage is not None and any(use.key in storage.assumed.node_by_claim for use in claim_uses(replica.pod))
 
     @contextmanager
     def removing_many_nodes(self) -> Iterator[None]:

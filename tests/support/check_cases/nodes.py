@@ -85,6 +85,16 @@ def attached(driver=m.CSI_DRIVER, **fields):
     return [csi_driver, claim, volume, *app("api", "a1", pod=MOUNT | fields)]
 
 
+def with_new_claim(workload, *, zone_of_second_node="a", attaches=True):
+    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attaches})
+    nodes = [m.node("a1"), m.node("n2", zone_of_second_node)]
+    return simulate([CLAIM, workload], [m.storage_class(), driver], nodes=nodes)
+
+
+def store(policy="OrderedReady", **fields):
+    return m.stateful_set("db", 2, m.pod_spec(500, **MOUNT, **fields), podManagementPolicy=policy)
+
+
 UNREACHABLE = "--fail-mode unreachable"
 CASES["multi-attach"] = {
     "other node": (BLOCKER, simulate([web(2, **MOUNT, **ON_B1)], attached())),
@@ -95,6 +105,9 @@ CASES["multi-attach"] = {
         UNKNOWN,
         explain([patched(POD, spec=MOUNT | ON_B1)], with_last(attached(), metadata=TERMINATING)),
     ),
+    "replica after the PVC is bound": (BLOCKER, with_new_claim(store())),
+    "ordered replicas on one node": (NOTHING, with_new_claim(store(**ON_A1))),
+    "replicas before the PVC is bound": (NOTHING, with_new_claim(store("Parallel"))),
     "unreachable node": (BLOCKER, expect(NODE_LOSS, attached(), options=UNREACHABLE)),
     "never evicted": (NOTHING, expect(NODE_LOSS, attached(**TOLERANT), options=UNREACHABLE)),
     "deleted node": (NOTHING, expect(NODE_LOSS, attached(), options="--fail-mode gone")),
@@ -102,18 +115,13 @@ CASES["multi-attach"] = {
 }
 
 
-def sharing_new_claim(replicas, *, zone_of_second_node="a", attaches=True, **fields):
-    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attaches})
-    nodes = [m.node("a1"), m.node("n2", zone_of_second_node)]
-    return simulate([CLAIM, web(replicas, **MOUNT, **fields)], [m.storage_class(), driver], nodes=nodes)
-
-
 CASES["new-pvc-shared"] = {
-    "two replicas": (NOTE, sharing_new_claim(2)),
-    "one replica": (NOTHING, sharing_new_claim(1)),
-    "kept on one node": (NOTHING, sharing_new_claim(2, **ON_A1)),
-    "one node in the volume's zone": (NOTHING, sharing_new_claim(2, zone_of_second_node="b")),
-    "no attachment": (NOTHING, sharing_new_claim(2, attaches=False)),
+    "two replicas": (NOTE, with_new_claim(web(2, **MOUNT))),
+    "parallel StatefulSet": (NOTE, with_new_claim(store("Parallel"))),
+    "one replica": (NOTHING, with_new_claim(web(**MOUNT))),
+    "kept on one node": (NOTHING, with_new_claim(web(2, **MOUNT, **ON_A1))),
+    "one node in the volume's zone": (NOTHING, with_new_claim(web(2, **MOUNT), zone_of_second_node="b")),
+    "no attachment": (NOTHING, with_new_claim(web(2, **MOUNT), attaches=False)),
 }
 
 OS = "kubernetes.io/os"
