@@ -65,7 +65,7 @@ class _Shortener:
         """Return a copy of any part of a document with short node names."""
         match document_part:
             case str() if self.suffix and self.suffix in document_part:
-                return self._short_name_by_node.get(document_part) or _TOKEN.sub(self._shorten, document_part)
+                return self._short_name_by_node.get(document_part) or self._shorten_text(document_part)
             case list() | tuple():
                 return type(document_part)(map(self.apply, document_part))
             case Table():
@@ -83,6 +83,13 @@ class _Shortener:
             case Struct() if self.suffix and not _is_verbatim(document_part):
                 return self._shorten_fields(document_part, *document_part.__struct_fields__)
         return document_part
+
+    def _shorten_text(self, text: str) -> str:
+        """Shorten the names in a text, unless it compares a name with its own short form."""
+        tokens = set(_TOKEN.findall(text))
+        if any(token + self.suffix in tokens for token in tokens):
+            return text
+        return _TOKEN.sub(self._shorten, text)
 
     def _shorten(self, token: re.Match[str]) -> str:
         """Shorten a node name, or the name of a simulated copy such as `NODE-new-1`."""

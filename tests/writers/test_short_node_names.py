@@ -79,3 +79,9 @@ def test_nodes_are_summarized_by_pool_or_zone(names, lines):
 def test_node_named_after_its_type_keeps_its_name(node_type, pool):
     document = ReportDocument(Headline(Tone.NO, node_type), nodes=[NamedNode(node_type, pool)])
     assert with_short_node_names(document, OutputMedium.TABLE).verdict == document.verdict
+
+
+def test_name_keeps_its_suffix_beside_its_own_short_form():
+    text = "Change nodeName from ip-1 to ip-1.ec2.internal"
+    document = ReportDocument(Headline(Tone.NO, text), nodes=[NamedNode("ip-1.ec2.internal")])
+    assert with_short_node_names(document, OutputMedium.TABLE).verdict == document.verdict
