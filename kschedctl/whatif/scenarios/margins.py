@@ -16,6 +16,7 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.orders import DEFAULT_ORDERS
@@ -115,11 +116,19 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     if not workloads:
         return
     domain = after[workloads[0]][0].domain
-    cause = cause_of(after[workloads[0]][0].pods[0])
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
     names = format_names([workload.full_name for workload in workloads], 3)
-    state = "now stay pending too" if before else "now stay pending"
-    yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {state} ({cause})", workloads[0])
+    outcome = _outcome_text(after[workloads[0]][0].pods[0], had_losses=bool(before))
+    yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {outcome}", workloads[0])
+
+
+def _outcome_text(pod: TrackedPod, *, had_losses: bool) -> str:
+    """Say what becomes of a replacement pod. One that admission refuses is never pending."""
+    reason = pod.reason
+    if reason and reason.stage is Stage.CREATE and reason.blocker and reason.blocker.kind != "Pod":
+        return f"are no longer replaced, because of {reason.blocker.in_words}"
+    state = "now stay pending too" if had_losses else "now stay pending"
+    return f"{state} ({cause_of(pod)})"
 
 
 def _decided_by_order(impact: Impact, domain: str) -> set[WorkloadKey]:
