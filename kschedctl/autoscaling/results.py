@@ -78,12 +78,14 @@ class PoolLimit(Struct, frozen=True):
         maximum: The limit, as a quantity.
         used: The amount in use, including new nodes.
         cluster_wide: Whether it limits the cluster rather than the pool.
+        size_today: The size of a node group that reaches its maximum only with simulated nodes.
     """
 
     resource: str
     maximum: str
     used: str
     cluster_wide: bool = False
+    size_today: int | None = None
 
     @property
     def plain_maximum(self) -> str:

@@ -8,6 +8,7 @@ from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
 from kschedctl.causes.suspect import field_label
 from tests.support import cli, kueue
+from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support.cases import container, labeled, patched, web
 from tests.support.check_cases.common import CLAIM, MOUNT
@@ -107,3 +108,13 @@ def test_advice_to_edit_a_manifest_names_its_line(name):
     screen = cli.ask("gate --no-fixes", [m.node("a1"), *cluster], release).text
 
     assert re.search(r"\.json:\d", screen)
+
+
+@pytest.mark.parametrize(("maximum", "is_at_maximum"), [(1, True), (2, False)])
+def test_group_is_at_its_maximum_only_if_it_is_so_today(maximum, is_at_maximum):
+    cluster = [ca.member("n1"), ca.status(ca.group(ca.asg("main"), size=1, maximum=maximum))]
+
+    report = cli.ask_json("simulate --autoscale --no-fixes", cluster, [web(6, 3000)]).report
+
+    cause = report["blocked"][0]["cause"]
+    assert (cause["code"], "is at its maximum" in cause["reason"]) == ("NodePool", is_at_maximum)

@@ -275,7 +275,8 @@ def _skip_reason(
         )
     if group_size.size >= group_size.maximum:
         code = NoScaleUpCode.LIMIT if template_fits else NoScaleUpCode.UNAVAILABLE
-        size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size))
+        size_today = group.loaded_size if group.loaded_size < group_size.maximum else None
+        size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size), size_today=size_today)
         return reason(code, "max node group size reached", size_limit)
     if not template_fits:
         return reason(NoScaleUpCode.UNKNOWN, "no node to copy; describe one with --node-groups")

@@ -76,6 +76,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
                 f"{reason.autoscaler} adds no node, "
                 f"because of its cluster-wide limit of {limit.plain_maximum} {limit.resource}"
             )
+        if limit.size_today is not None:
+            return f"{pool} can grow from {limit.size_today} only to its maximum size of {limit.maximum}"
         if reason.autoscaler != AutoscalerName.KARPENTER:
             return f"{pool} is at its maximum size of {limit.maximum}, so {reason.autoscaler} adds no node"
         maximum = format_quantity(limit.resource, limit.maximum)
