@@ -6,6 +6,7 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.check_cases.common import CLAIM, MOUNT
 from tests.support.input_files import write_list
 from tests.support.placed_workloads import EVICTED_STATUS, LOW_MEMORY, eviction_event, placed, replica_set
 
@@ -280,3 +281,36 @@ def test_pods_after_a_simulated_change_are_a_prediction():
 
     assert (code, report["running"]["ready"]) == (0, 4)
     assert "would have 4 of 4 pods ready" in screen
+
+
+def agent(cpu, **fields):
+    return m.workload("DaemonSet", "agent", m.pod_spec(cpu, **fields))
+
+
+def test_daemon_set_manifest_counts_all_its_pods():
+    exit_code, report, _ = run("explain", [*NODES, *BACKGROUND], agent(100))
+
+    assert (exit_code, report["replicas"]["wanted"], report["replicas"]["fitting"]) == (0, 2, 2)
+
+
+def test_daemon_set_manifest_gets_a_fix_for_all_its_full_nodes():
+    busy = [*placed(["a1"], m.pod_spec(2600), "api"), *placed(["b1"], m.pod_spec(3000), "db")]
+
+    exit_code, report, _ = run("explain", [*NODES, m.node("c1", "c"), *busy], agent(1500))
+
+    assert (exit_code, report["blocked"][0]["pods"], report["fixes"][0]["proof"]) == (1, 2, "passes")
+
+
+def test_daemon_set_manifest_without_a_node_says_so():
+    result = cli.ask("explain", NODES, [agent(100, nodeSelector={"role": "genral"})], exit_codes=[2])
+
+    assert "DaemonSet shop/agent" in result.stderr
+
+
+def test_manifest_notes_replicas_that_share_a_new_volume():
+    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": True})
+    cluster = [A1, m.node("a2", "a"), m.storage_class(), driver]
+
+    exit_code, report, _ = run("explain", cluster, CLAIM, m.deployment("web", 2, PLAIN | MOUNT))
+
+    assert (exit_code, "new-pvc-shared" in codes(report)) == (0, True)

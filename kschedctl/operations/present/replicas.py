@@ -8,12 +8,14 @@ from __future__ import annotations
 import gc
 from collections.abc import Collection
 from functools import cache
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.errors import EndlessError, UnsupportedError
 from kschedctl.findings.checks.decisions import bound_without_requests
 from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
+from kschedctl.findings.checks.volumes import NEW_PVC_SHARED
 from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.pod_selection import PodEvaluationRequest
@@ -24,6 +26,7 @@ from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.model import BlockedCause, Caveat
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.simulation.attachments import blocked_by_volumes, waiting_for_volumes
 from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.scheduler.loop import DecisionInspector
@@ -36,6 +39,8 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
 from kschedctl.workloads.limits import TooManyPodsError
 from kschedctl.workloads.workload import user_facing_key
 
+_CANNOT_SIMULATE: Final = (EndlessError, TooManyPodsError, UnsupportedError)
+
 
 def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
     """Schedule all pods of the workload whose first pod fits."""
@@ -43,10 +48,8 @@ def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with
     key = workload_of_pod(report.pod)
     try:
         result = _simulation_for(request, key)
-    except (EndlessError, TooManyPodsError, UnsupportedError) as error:
-        message = f"the other replicas of {key.full_name} cannot be simulated: {error.message}"
-        caveat = caveat_of(REPLICAS_DO_NOT_FIT.finding(message, [key]), cluster.allowed_caveats)
-        return replace(report, cluster=with_caveats(report.cluster, caveat))
+    except _CANNOT_SIMULATE as error:
+        return _with_unsimulated_replicas(report, request, error.message)
     replicas = _count_replicas(result, key)
     if replicas.wanted < 2:  # such as a suspended Job
         return report
@@ -58,7 +61,7 @@ def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with
         scale_up = NodeAutoscaling(result.session, ScaleUpOutcome.from_simulation(result), counted=True)
         summary = cluster.checked(summary, scale_up)
     if replicas.fitting == replicas.wanted and not replicas.preempted:
-        doubts = [caveat for caveat in _attachment_caveats(request, result) if not caveat.blocks]
+        doubts = [caveat for caveat in _attachment_caveats(request, result, key) if not caveat.blocks]
         return replace(report, replicas=replicas, cluster=with_caveats(summary, *doubts))
     cause = _cause(request, result, key) if replicas.fitting < replicas.wanted else None
     replicas = replace(replicas, cause=cause, finding=REPLICAS_DO_NOT_FIT.id)
@@ -70,12 +73,36 @@ def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with
     )
     summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
     report = replace(report, replicas=replicas, cluster=summary)
-    if cause is None or not with_fixes:
+    return _with_fixes_for_all(report, request) if cause is not None and with_fixes else report
+
+
+def with_all_blocked_nodes(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
+    """Count the pending pods of a DaemonSet. Each has its own node, so the evaluated pod cannot stand for all."""
+    key = workload_of_pod(report.pod)
+    try:
+        result = _simulation_for(request, key)
+    except _CANNOT_SIMULATE as error:
+        return _with_unsimulated_replicas(report, request, error.message)
+    pending_count = pod_count(pod for pod in result.unscheduled if pod.workload == key)
+    if pending_count < 2:
         return report
+    entries = [replace(entry, pods=pending_count) for entry in report.blocked_workloads[:1]]
+    report = replace(report, blocked_workloads=[*entries, *report.blocked_workloads[1:]])
+    return _with_fixes_for_all(report, request) if with_fixes and not report.fixes else report
+
+
+def _with_unsimulated_replicas(report: Explanation, request: PodEvaluationRequest, reason: str) -> Explanation:
+    key = workload_of_pod(report.pod)
+    message = f"the other replicas of {key.full_name} cannot be simulated: {reason}"
+    caveat = caveat_of(REPLICAS_DO_NOT_FIT.finding(message, [key]), request.loaded_cluster.allowed_caveats)
+    return replace(report, cluster=with_caveats(report.cluster, caveat))
+
+
+def _with_fixes_for_all(report: Explanation, request: PodEvaluationRequest) -> Explanation:
     from kschedctl.operations.pod_fixes import fixes_for_all  # only the search for fixes needs these
     from kschedctl.reports.suggest.build import fix_report
 
-    return replace(report, fixes=[fix_report(fix) for fix in fixes_for_all(cluster, [request])])
+    return replace(report, fixes=[fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])])
 
 
 def _simulation_for(request: PodEvaluationRequest, key: WorkloadKey) -> SimulationResult:
@@ -146,13 +173,15 @@ def _request_notes(request: PodEvaluationRequest, result: SimulationResult, key:
     return [caveat_of(finding, request.cluster.allowed_caveats) for finding in findings]
 
 
-def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult) -> list[Caveat]:
-    """Return the findings on replicas that need one volume on several nodes, which a single pod cannot show."""
-    if not waiting_for_volumes(result.session, result.tasks):
+def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> list[Caveat]:
+    """Return the findings on replicas that share a ReadWriteOnce volume, which a single pod cannot show."""
+    users = ClaimUsers(result.session.cluster)
+    own_pods = (pod.record for pod in result.tasks if pod.workload == key and pod.record and pod.placed)
+    if not (waiting_for_volumes(result.session, result.tasks) or any(map(users.shared_claim, own_pods))):
         return []
     cluster = request.loaded_cluster
     caveats = cluster.caveats(SettledCluster(cluster.input, result))
-    return [caveat for caveat in caveats if caveat.code == MULTI_ATTACH_RULE]
+    return [caveat for caveat in caveats if caveat.code in (MULTI_ATTACH_RULE, NEW_PVC_SHARED.id)]
 
 
 def _cause(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> BlockedCause:
@@ -165,6 +194,6 @@ def _cause(request: PodEvaluationRequest, result: SimulationResult, key: Workloa
     add_causes(result, cluster)
     own_entry = next((entry for entry in blocked_in(result) if entry.workload == key), None)
     if own_entry is None:  # all pods have nodes, so a volume keeps some from starting
-        own_entry = blocked_by_finding(_attachment_caveats(request, result)[0], key)
+        own_entry = blocked_by_finding(_attachment_caveats(request, result, key)[0], key)
     entries = blocked_workloads([own_entry], blocked_cluster(cluster, result, request.release))
     return blocked_report(entries[0]).cause

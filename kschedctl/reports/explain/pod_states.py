@@ -63,6 +63,8 @@ def pod_state(pod: PodSummary, cluster: ClusterSummary, entry: Blocked) -> str:
         return f"{pod_title(pod)} {verb} pending"
     if pod.workload and (pod.workload.from_cluster or pod.workload.role) and entry.stage == "schedule":
         return f"{pod_title(pod)} would stay pending"
+    if workload.kind == "DaemonSet" and (entry.pods or 0) > 1:
+        return predicted_state(entry)
     return predicted_state(replace(entry, pods=None))  # one replica stands for all
 
 

@@ -95,6 +95,8 @@ def _with_all_replicas(subject: ScreenSubject, report: Explanation, replicas: Re
         step = None if report.fixes else untested_step(cause.next_step, cause.commands, report.cluster)
     elif replicas.new_nodes:
         evidence.append("The new nodes are assumed to launch.")
+    elif workload.kind == "DaemonSet":
+        evidence = [f"Each pod is for one node, such as {report.selected_node}."]
     else:
         evidence += subject.evidence
     return replace(

@@ -47,7 +47,8 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     is_never_scheduled = any(blocker.stage == "schedule" for blocker in own_blockers)
     if report.scored and report.nodes and not is_never_scheduled:
         yield replace(scores_table(report, registry), min_rows=2)
-    is_daemon_set = report.running is not None and report.running.workload.kind == "DaemonSet"
+    workload = report.running.workload if report.running else report.pod.workload
+    is_daemon_set = workload is not None and workload.kind == "DaemonSet" and bool(report.running or report.replicas)
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
         yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
     if report.verdict != "no":

@@ -8,6 +8,7 @@ from typing import Annotated
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.sentences import join_names
 
 
 class Outage(ReportObject, frozen=True, kw_only=True):
@@ -26,7 +27,7 @@ def down_workloads(outages: Sequence[Outage]) -> list[NamedObject]:
 def outage_warnings(outages: Sequence[Outage], *, is_failure: bool) -> Iterator[str]:
     """Name the workloads that stay down. Unless the screen is about a failure, add those that recover."""
     if down := down_workloads(outages):
-        yield f"{format_names(list(map(short_name, down)), 2)} would be down, with no running pod."
+        yield f"{join_names(list(map(short_name, down)), 2)} would be down, with no running pod."
     moving = [outage for outage in outages if outage.recovers]
     if is_failure or not moving:
         return

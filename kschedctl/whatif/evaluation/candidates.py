@@ -197,6 +197,13 @@ def candidates_from_manifests(
     sources = [(obj, location) for obj, location in located_objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
     built = build_candidates(sources, [*objects, *other_objects])
     if not built.candidates:
+        for obj, location in sources:
+            if isinstance(obj, DaemonSet):
+                raise InputError(
+                    f"DaemonSet {obj.full_name} would run on no node, so it has no pod to evaluate",
+                    place=location,
+                    hint="To see which selector or taint rules out the nodes, pass it to kschedctl gate -f.",
+                )
         kinds = sorted({obj.kind for obj in manifest_set.objects} | {kind for _, kind in manifest_set.skipped_counts})
         kinds_suffix = f", only {', '.join(kinds)}" if kinds else ""
         raise InputError(f"contains no pods{kinds_suffix}", place=Place(file=", ".join(paths)))
