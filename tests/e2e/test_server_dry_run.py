@@ -231,7 +231,10 @@ def test_server_outranks_the_offline_checks_without_repeating_them(cluster):
 
 
 def test_rejections_that_the_release_itself_removes_fall_back_to_the_model(cluster):
-    cluster.apply(m.deployment("old", 1, r.SPEC), m.quota({"pods": "1"}))
+    cluster.apply(m.deployment("old", 1, r.SPEC))
+    # The usage of a quota can miss a pod that is created at the same moment.
+    cluster.apply(m.quota({"pods": "1"}))
+    wait_for_response(cluster, POD_PATH, m.pod("probe", r.SPEC, None), "exceeded quota")
     account = m.manifest("v1", "ServiceAccount", "web", m.NAMESPACE)
     names = {"kind": "Widget", "plural": "widgets"}
     definition = m.manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", "widgets.example.com")
