@@ -22,6 +22,7 @@ from kschedctl.causes.pods.host_port_fixes import host_port_fixes
 from kschedctl.causes.pods.pod_affinity_fixes import pod_affinity_fixes
 from kschedctl.causes.pods.pod_setting_fixes import priority_fixes, profile_fixes, scheduling_gate_fixes
 from kschedctl.causes.pods.spread_fixes import spread_fixes
+from kschedctl.causes.pools.larger_node_fixes import larger_node_fixes
 from kschedctl.causes.pools.new_node_fixes import new_node_fixes
 from kschedctl.causes.resources.device_fixes import device_fixes
 from kschedctl.causes.resources.eviction_fixes import eviction_fixes
@@ -30,7 +31,7 @@ from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edit
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
 from kschedctl.causes.steps.edits import ObjectPatch
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import highest_risk
 from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
 from kschedctl.causes.volumes.pvc_fixes import pvc_fixes
@@ -100,6 +101,13 @@ class CandidateGenerator:
         candidates = self._candidates_for_nodes(failed_plugins, np.array([node_row]))
         yield from self._distinct_and_allowed(islice(candidates, _MAX_COMBINATIONS))
 
+    def of_kinds(self, kinds: Collection[FixKind]) -> Iterator[CandidateSteps]:
+        """Yield the candidates of a last resort, which has only some kinds of step. Its new nodes are larger ones."""
+        if FixKind.NEW_NODE in kinds:
+            return ((step,) for step in larger_node_fixes(self._context, self._closed_nodes))
+        candidates = (steps for steps in self._node_group_candidates() if all(step.kind in kinds for step in steps))
+        return self._distinct_and_allowed(candidates)
+
     def _distinct_and_allowed(self, candidates: Iterator[CandidateSteps]) -> Iterator[CandidateSteps]:
         """Drop the candidates that repeat the instructions of an earlier one, or that patch a closed node."""
         seen_instructions: set[tuple[str, ...]] = set()
@@ -122,16 +130,7 @@ class CandidateGenerator:
             yield (correction,)
         if typo_corrections:
             yield typo_corrections  # The pod may fit only once all typos are corrected.
-
-        node_groups = list(islice(context.nodes_by_failed_filters(), _MAX_NODE_GROUPS_FOR_EVICTIONS))
-        for plugin_names, node_rows in node_groups[:_MAX_NODE_GROUPS]:
-            yield from islice(self._candidates_for_nodes(plugin_names, node_rows), _MAX_COMBINATIONS)
-        # The other groups fail more filters, but one eviction can satisfy all filters that depend on other pods.
-        for plugin_names, node_rows in node_groups[_MAX_NODE_GROUPS:]:
-            if plugin_names <= context.pod_dependent_plugins:
-                yield from self._eviction_candidates(plugin_names, node_rows, max_candidates=6)
-                break
-
+        yield from self._node_group_candidates()
         general_steps = chain(
             idle_node_fixes(context),
             new_node_fixes(context, self._closed_nodes),
@@ -140,6 +139,18 @@ class CandidateGenerator:
         )
         for step in general_steps:
             yield (step,)
+
+    def _node_group_candidates(self) -> Iterator[CandidateSteps]:
+        """Yield candidates for the groups of nodes that fail the fewest filters."""
+        context = self._context
+        node_groups = list(islice(context.nodes_by_failed_filters(), _MAX_NODE_GROUPS_FOR_EVICTIONS))
+        for plugin_names, node_rows in node_groups[:_MAX_NODE_GROUPS]:
+            yield from islice(self._candidates_for_nodes(plugin_names, node_rows), _MAX_COMBINATIONS)
+        # The other groups fail more filters, but one eviction can satisfy all filters that depend on other pods.
+        for plugin_names, node_rows in node_groups[_MAX_NODE_GROUPS:]:
+            if plugin_names <= context.pod_dependent_plugins:
+                yield from self._eviction_candidates(plugin_names, node_rows, max_candidates=6)
+                break
 
     def _candidates_for_nodes(self, plugin_names: frozenset[str], node_rows: Ints) -> Iterator[CandidateSteps]:
         """Yield combinations that address all the named filters, for nodes that fail exactly those filters.

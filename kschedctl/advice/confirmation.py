@@ -22,7 +22,7 @@ from kschedctl.advice.question import FailedSimulation, PodToFix
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import change_step, in_workload_objects
 from kschedctl.causes.rollouts import without_surge
-from kschedctl.causes.steps.candidate import CandidateStep, pod_patches
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
@@ -77,7 +77,7 @@ class Confirmation:
         return [*(self.blocked.group_fixes or ()), *single_step_fixes]
 
     def confirm(self, fix: CandidateFix) -> CandidateFix | None:
-        """Return the fix, with more nodes or another rollout strategy if it needs them.
+        """Return the fix, with more nodes, a lower request or another rollout strategy if it needs them.
 
         Return None if it is refused or copies a typo, or if it changes the workload or evicts pods and still leaves a
         replica unscheduled.
@@ -99,13 +99,37 @@ class Confirmation:
         only_adds_nodes = len(fix.steps) == 1 and fix.steps[0].with_node_count is not None
         if only_adds_nodes and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE:
             return self._with_enough_nodes(fix, tried)
-        if pod_patches(fix.steps) and self._running_count and (strategy := self._no_surge_step()):
+        restarts_pods = pod_patches(fix.steps) and self._running_count
+        if restarts_pods and (strategy := self._no_surge_step(self._missing_count(fix))):
             retried = self._run_trial(replace(fix, steps=(*fix.steps, strategy)))
             if retried is not None and retried.verification.unscheduled_replicas == 0:
                 return retried
+        if any(step.with_pod_count for step in fix.steps):
+            return self._with_deeper_cut(fix, tried.verification.unscheduled_replicas)
         if not fix.verification.node:
             return self._with_scale_up(fix)
         return None if _evicts_pods(fix) or pod_patches(fix.steps) else tried
+
+    def _with_deeper_cut(self, fix: CandidateFix, unscheduled_count: int) -> CandidateFix | None:
+        """Return a fix that lowers requests far enough for all replicas, or None if no acceptable amount passes."""
+        pod_search = self.blocked.pod_search
+        assert pod_search is not None  # Only that search proposes such cuts.
+        replicas = max(self._replica_count or 0, unscheduled_count)
+        tried_texts = {fix.text}
+        # A rollout needs room for one more pod, and placement rules may leave some of the free capacity unused.
+        for count in (replicas, replicas + 1, 2 * replicas):
+            steps = _sized_for(fix.steps, count)
+            if steps is None:
+                return None
+            deeper = self._with_risks(replace(fix, steps=pod_search.composed(steps)))
+            if deeper.risk is Risk.DISRUPTIVE and fix.risk is not Risk.DISRUPTIVE:
+                return None
+            if deeper.text not in tried_texts and self._can_try(deeper) and not self._is_ruled_out(deeper):
+                tried_texts.add(deeper.text)
+                tried = self._run_trial(deeper)
+                if tried is not None and tried.verification.unscheduled_replicas == 0:
+                    return tried
+        return None
 
     def _confirm_agent_repair(self, fix: CandidateFix) -> CandidateFix | None:
         """Confirm the repair of a node agent, such as a CSI DaemonSet, if all its pods then fit without preemption.
@@ -253,24 +277,30 @@ class Confirmation:
             return False
         return any(rollout.workload == self.blocked.workload for rollout in self._result_without_fix.stuck_rollouts)
 
-    def _no_surge_step(self) -> CandidateStep | None:
+    def _missing_count(self, fix: CandidateFix) -> int:
+        """Return how many replicas a last resort must expect to be unavailable before its rollout starts."""
+        return max(0, (self._replica_count or 0) - self._running_count) if fix.steps[0].is_last_resort else 0
+
+    def _no_surge_step(self, missing_count: int = 0) -> CandidateStep | None:
         """Return the step that lets a Deployment stop an old pod first, which frees capacity for the new pod.
 
-        Return None for other kinds, and for a Deployment whose maxUnavailable already allows that.
+        `missing_count` replicas are unavailable anyway, and count against maxUnavailable. Return None for other kinds,
+        and for a Deployment whose maxUnavailable already allows that.
         """
         replicas = self._replica_count or 1
         if not isinstance(self._workload, Deployment):
             return None
         _, max_unavailable = resolve_fenceposts(self._workload, replicas)
-        if max_unavailable:
+        if max_unavailable > missing_count:
             return None
-        note = f"During rollouts, 1 of {replicas} replicas is down."
+        unavailable = missing_count + 1
+        note = f"During rollouts, {unavailable} of {replicas} replicas {'are' if missing_count else 'is'} down."
         return CandidateStep(
             FixKind.ROLLOUT,
-            "Set maxSurge: 0 and maxUnavailable: 1",
-            (without_surge(self.blocked.target.target),),
+            f"Set maxSurge: 0 and maxUnavailable: {unavailable}",
+            (without_surge(self.blocked.target.target, unavailable),),
             consequence="its only replica is down during rollouts" if replicas == 1 else note,
-            loss=StepLoss.OUTAGE if replicas == 1 else None,
+            loss=StepLoss.OUTAGE if unavailable >= replicas else None,
         )
 
     def _with_enough_nodes(self, fix: CandidateFix, with_one_node: CandidateFix) -> CandidateFix:
@@ -344,6 +374,18 @@ class Confirmation:
         )
         risk = Risk.DISRUPTIVE if verification.stranded_victims else fix.trial_risk
         return replace(fix, verification=verification, trial_risk=risk)
+
+
+def _sized_for(steps: CandidateSteps, count: int) -> CandidateSteps | None:
+    """Return the steps with cuts that make room for `count` pods, or None if one of the cuts cannot."""
+    sized_steps = []
+    for step in steps:
+        sized_step = step.with_pod_count(count) if step.with_pod_count else step
+        if sized_step is None:
+            return None
+        sized_steps.append(sized_step)
+    last_resort = steps[0].last_resort
+    return last_resort.with_condition(tuple(sized_steps)) if last_resort else tuple(sized_steps)
 
 
 def _evicts_pods(fix: CandidateFix) -> bool:

@@ -10,7 +10,9 @@ which repeats the user's whole simulation for the few candidates that pass.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -40,6 +42,10 @@ from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
+_MAX_CANDIDATES_PER_LAST_RESORT: Final = 3
+_MAX_LAST_RESORTS: Final = 2
+"""A screen shows one step and one alternative."""
+
 Confirm = Callable[[CandidateFix], CandidateFix | None]
 """Simulates a fix for all replicas. Returns the fix with that result, or None if it should not be suggested."""
 Allows = Callable[[CandidateSteps], bool]
@@ -60,7 +66,7 @@ def prepare_pod_search(
     costs: Mapping[str, float] = COSTS,
     closed_nodes: Collection[str] = (),
     allows: Allows = any_steps,
-    last_resort: LastResort | None = None,
+    last_resorts: Sequence[LastResort] = (),
 ) -> PodSearch:
     """Collect the candidates for a pod that is unschedulable or rejected, and return the search that tests them.
 
@@ -72,11 +78,11 @@ def prepare_pod_search(
         costs: The cost of each kind of fix.
         closed_nodes: The nodes that the user drains or cordons. No candidate patches them.
         allows: A filter for the candidates.
-        last_resort: The disruptive kinds of fix to try if nothing else works.
+        last_resorts: The kinds of fix to try if nothing else works, the best first.
     """
     unbound_pod = as_unbound_pod(pod)
     candidates: list[CandidateSteps] = []
-    last_resorts: list[CandidateSteps] = []
+    last_candidates: Iterable[CandidateSteps] = ()
     # `framework` is None if no scheduler profile handles the pod's schedulerName.
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
         candidates = _typo_candidates(session, unbound_pod)
@@ -89,16 +95,25 @@ def prepare_pod_search(
         closed = frozenset(closed_nodes)
         # For a pod with scheduling gates, the only candidate is to wait for their removal.
         candidates = list(CandidateGenerator(context, costs, closed, limits=limits).for_any_node())
-        if last_resort is not None and not limits.allow_disruptive:
-            wider_limits = replace(limits, allow_disruptive=True, allow_evictions=False)
-            wider_candidates = CandidateGenerator(context, costs, closed, limits=wider_limits).for_any_node()
-            last_resorts = [
-                (last_resort.with_condition(steps[0]),)
-                for steps in wider_candidates
-                if len(steps) == 1 and steps[0].kind in last_resort.kinds and allows(steps)
-            ]
+        wider_limits = replace(limits, allow_disruptive=True, allow_evictions=False)
+        generator = CandidateGenerator(context, costs, closed, limits=wider_limits)
+        if not limits.allow_disruptive:
+            last_candidates = _last_candidates(generator, last_resorts, costs)
+        else:
+            # The other candidates already include the disruptive ones, without a condition.
+            unconditional = [last_resort for last_resort in last_resorts if not last_resort.condition]
+            candidates += _last_candidates(generator, unconditional, costs)
     verifier = FixVerifier(session, unbound_pod)
-    return PodSearch(verifier, filter(allows, candidates), limits, costs, last_resorts=last_resorts)
+    return PodSearch(verifier, filter(allows, candidates), limits, costs, last_resorts=filter(allows, last_candidates))
+
+
+def _last_candidates(
+    generator: CandidateGenerator, last_resorts: Sequence[LastResort], costs: Mapping[str, float]
+) -> Iterator[CandidateSteps]:
+    """Yield the cheapest few candidates of each last resort, with its condition."""
+    for last_resort in last_resorts:
+        candidates = sorted(generator.of_kinds(last_resort.kinds), key=lambda steps: fix_cost(steps, costs))
+        yield from map(last_resort.with_condition, candidates[:_MAX_CANDIDATES_PER_LAST_RESORT])
 
 
 def _typo_candidates(session: Session, pod: Pod) -> list[CandidateSteps]:
@@ -154,7 +169,7 @@ class PodSearch:
         search_limits: When to stop, and whether disruptive fixes count.
         costs: The cost of each kind of fix.
         node: The node that a fix must make feasible. By default, any node will do.
-        last_resorts: Candidates that are tested only if no other works.
+        last_resorts: Candidates that are generated and tested only if no other works, the best first.
     """
 
     def __init__(
@@ -172,7 +187,11 @@ class PodSearch:
         self.costs = costs
         self._required_node = node
         self._candidates = sorted(candidates, key=lambda steps: candidate_rank(steps, costs))
-        self._last_resorts = sorted(last_resorts, key=lambda steps: fix_cost(steps, costs))
+        self._lazy_last_resorts = last_resorts
+
+    @cached_property
+    def _last_resorts(self) -> list[CandidateSteps]:
+        return list(self._lazy_last_resorts)
 
     def run(self, confirm: Confirm | None = None, known: Iterable[CandidateFix] = ()) -> list[CandidateFix]:
         """Return the best fixes, cheapest first and disruptive ones last. `known` fixes compete without a test."""
@@ -195,15 +214,22 @@ class PodSearch:
             idea = idea_key(step for step in fix.steps if step.kind is not FixKind.ROLLOUT)
             if idea not in fix_by_idea or _unscheduled_count(fix) < _unscheduled_count(fix_by_idea[idea]):
                 fix_by_idea[idea] = fix
-        return best_fixes(fix_by_idea.values(), limits, self.costs) or self._first_last_resort(confirm)
+        return best_fixes(fix_by_idea.values(), limits, self.costs) or self._working_last_resorts(confirm)
 
-    def _first_last_resort(self, confirm: Confirm | None) -> list[CandidateFix]:
-        """Return a list with the cheapest last resort that leaves no replica unscheduled, or an empty list."""
-        for steps in self._last_resorts[: self._limits.max_fixes]:
+    def composed(self, steps: CandidateSteps) -> CandidateSteps:
+        """Return some candidates with their patches adjusted to apply one after another."""
+        return self._verifier.compose_steps(steps)
+
+    def _working_last_resorts(self, confirm: Confirm | None) -> list[CandidateFix]:
+        """Return the first last resorts that leave no replica unscheduled, each a different idea."""
+        fix_by_idea: dict[object, CandidateFix] = {}
+        for steps in self._last_resorts:
+            if len(fix_by_idea) == _MAX_LAST_RESORTS or idea_key(steps) in fix_by_idea:
+                continue
             fix = self._test_and_confirm(steps, confirm)
             if fix is not None and fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
-                return [fix]
-        return []
+                fix_by_idea[idea_key(steps)] = fix
+        return list(fix_by_idea.values())
 
     def _test_and_confirm(self, steps: CandidateSteps, confirm: Confirm | None) -> CandidateFix | None:
         """Test a candidate for one pod and then with `confirm`. Return the fix with its cost if it passes both."""

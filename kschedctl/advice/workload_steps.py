@@ -70,12 +70,12 @@ def _is_single_replica_denied_scale_up(failures: Failures, key: WorkloadKey) -> 
 
 
 def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Propose every confirmed fix, other than new nodes, for the first few workloads that fail."""
+    """Propose every confirmed fix, other than ordinary new nodes, for the first few workloads that fail."""
     for key in list(failures.workloads)[-MAX_WORKLOADS:]:  # That dictionary is in reverse order.
         same_cause = next(group for group in failures.workloads_by_cause if key in group)
         for fix, confirmation in sorted(_candidates(trials, failures, key), key=_displaces_pods):
-            if fix.steps[0].kind == FixKind.NEW_NODE:
-                continue
+            if fix.steps[0].kind == FixKind.NEW_NODE and not fix.steps[0].is_last_resort:
+                continue  # `node_steps` adds nodes of the existing sizes.
             if step := _confirmed_step(fix, confirmation):
                 # A fix for capacity, such as a lower request, is sized for one workload.
                 peers = [] if Trait.CAPACITY in step.kind.traits else same_cause

@@ -67,6 +67,7 @@ class Remark(Struct, frozen=True):
         settings: The fields of further objects that are in the way.
         candidates: Fixes that follow from the fact. Each is reported only if it passes a simulation.
         commands: The shell commands for `hint`.
+        last_resorts: The kinds of fix to test before `hint` is given, if no other passes.
         reason: The words for the headline, if this fact is the real cause and the filter's rejection only a symptom.
         covers_symptom: Whether `reason` makes a sentence about the filter's rejection unnecessary.
         is_detail: Whether the fact only illustrates the headline, and so is not listed as evidence.
@@ -91,6 +92,7 @@ class Remark(Struct, frozen=True):
     requirement: str = ""
     headline_clause: str = ""
     as_evidence: str = ""
+    last_resorts: tuple[LastResort, ...] = ()
 
 
 def last_remark_with_hint(remarks: Sequence[Remark]) -> Remark | None:
@@ -223,9 +225,9 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """
         return self
 
-    def last_resort(self) -> LastResort | None:
-        """Return the disruptive fixes to try if no other passes."""
-        return None
+    def last_resorts(self) -> Sequence[LastResort]:
+        """Return the kinds of fix to try if no other passes, the best first."""
+        return ()
 
     def facts(self) -> list[Remark]:
         """Return `text` as a fact, followed by the supporting facts. Empty and repeated texts are left out."""

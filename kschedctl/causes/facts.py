@@ -25,6 +25,7 @@ from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.naming import USABLE, NamedNodes
 from kschedctl.causes.reasons import Narrowing, narrow, narrow_to_pinned_nodes, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer, pointer_tokens
 from kschedctl.objects.node import Node
@@ -71,6 +72,7 @@ class Origin(Struct, frozen=True):
         commands: The shell commands for `hint`.
         is_drained: Whether the reason is a cordon that the simulation has set, as for a drain.
         alternative: What to do if the user cannot add the node that the requirement calls for.
+        last_resorts: The kinds of fix to test before `hint` is given, if no other passes.
     """
 
     requirement: str = ""
@@ -94,6 +96,7 @@ class Origin(Struct, frozen=True):
     commands: tuple[str, ...] = ()
     is_drained: bool = False
     alternative: str = ""
+    last_resorts: tuple[LastResort, ...] = ()
 
     @property
     def pointer(self) -> str:

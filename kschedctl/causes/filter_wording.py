@@ -50,7 +50,7 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 """The steps for a pod whose volume ties it to one host."""
 
 _SELECTION: Final = RejectionTemplates(
-    "no node matches {requirement}", "Add a node that matches {requirement}, or correct that rule"
+    "no node matches {requirement}", "Add nodes that match {requirement}, or correct that rule"
 )
 _ANTI_AFFINITY_STEP: Final = "Add {new_domain} for each pending pod, or run fewer of the conflicting pods"
 _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
@@ -61,10 +61,10 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     ),
     "TooLarge": RejectionTemplates(
         "the {key} request is too large for {nodes}, even when empty",
-        "Add a node with more than {needs} {key}. If the pod needs less, lower the {request}{ceiling}",
+        "Check the {request}. If the pod needs that much, add nodes with more than {needs} {key}",
     ),
     "NotOffered": RejectionTemplates(
-        "there is no {key} on {nodes}", "Add a node that offers {key} and that the pod can use"
+        "there is no {key} on {nodes}", "Add nodes that offer {key} and that the pod can use"
     ),
     CauseCode.TOO_MANY_PODS: RejectionTemplates(
         "{nodes_are} at the pod limit", "Add a node like {first}, or move one pod off it"
@@ -102,7 +102,7 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     ),
     CauseCode.HOST_PORT: RejectionTemplates(
         "its host port {key} is taken{holder} on {nodes}",
-        "Use another host port than {key}, or remove hostPort if a Service is enough",
+        "Give the pod a host port that is free on its nodes",
     ),
     "BalancerPort": RejectionTemplates(
         "{balancer} already uses host port {key} for another LoadBalancer Service on {nodes}",
@@ -243,7 +243,6 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
         "missing": missing_text,
         "key": cause.key,
         "request": f"{cause.key} request",
-        "ceiling": f" to at most {free_text}" if free else "",
         "attach_limit": f"at most {largest_text}" if limits_may_differ else largest_text,
         "text": reason.text,
         "unit": domain,
@@ -258,27 +257,12 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
     }
 
 
-def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]], overhead: int) -> dict[str, str]:
-    """Return `request` and `ceiling` for a hint such as "lower the cpu request of container app to at most 2".
-
-    Args:
-        reason: The shortage.
-        setters: The type and name of each container that contributes to the request.
-        overhead: What the RuntimeClass adds to the request. The containers cannot use that much of the node.
-    """
-    resource = reason.cause.key
-    requested = (reason.needs or 0) - overhead
-    free = (reason.closest_free or 0) - overhead
-    free_text, excess_text = format_request(resource, max(free, 0), requested - free)
+def request_phrase(resource: str, setters: Sequence[tuple[str, str]]) -> str:
+    """Name a request, as in "cpu request of container app". `setters` has the type and name of each container."""
     if len(setters) > 1:
-        container_names = [name for _, name in setters]
-        request = f"{resource} requests of containers {format_names(container_names, 4)}"
-        ceiling = f" by {excess_text} in total"
-    else:
-        container_type, container_name = setters[0]
-        request = f"{resource} request of {container_type} {container_name}"
-        ceiling = f" to at most {free_text}"
-    return {"request": request, "ceiling": ceiling if free > 0 else ""}
+        return f"{resource} requests of containers {format_names([name for _, name in setters], 4)}"
+    ((container_type, container_name),) = setters
+    return f"{resource} request of {container_type} {container_name}"
 
 
 def shortage_clause(reason: ReasonGroup, nodes: NamedNodes, demand: str) -> str:

@@ -7,12 +7,14 @@ only some of its nodes, the loss is a `Remark` on another cause, such as a short
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from kschedctl.causes.as_loaded import ZONE_KEYS, as_loaded, current_workload, desired_replicas, is_reachable
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of
+from kschedctl.causes.last_resorts import OTHER_ZONE
+from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.state import ClusterState
@@ -58,6 +60,10 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
             requirement = self.origin.requirement
             return f"Replace {requirement} with a preferred node affinity, or allow more zones"
         return f"Add a node that matches {self.origin.requirement} in another zone"
+
+    def last_resorts(self) -> Sequence[LastResort]:
+        """See `BlockCause.last_resorts`."""
+        return [OTHER_ZONE] if self.names_fault and not self.origin.bound_claim else ()
 
 
 class _ZoneLoss(NamedTuple):

@@ -26,10 +26,11 @@ from kschedctl.causes.filter_wording import (
     LOCAL_VOLUME_STEPS,
     WORDING,
     placeholders,
-    request_placeholders,
+    request_phrase,
     shortage_clause,
     wording_of,
 )
+from kschedctl.causes.last_resorts import OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
 from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, listed
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, PodObstacle, only_rejected_by, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
@@ -70,7 +71,6 @@ _REMARKS_REPLACED_BY_COMPARISON: Final = (
     "NodeLabels",
 )
 _REMARKS_ABOUT_UNAVAILABLE_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
-_DIVISIBLE_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")
 _MAX_HEADLINE_LENGTH: Final = 100
 MAX_OBSTACLES: Final = 3
 
@@ -146,7 +146,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         values = placeholders(self.main, self.nodes) | {"requirement": origin.requirement}
         values["zones"] = f"zone {alternatives(origin.zones)}" if origin.zones else "a zone that has nodes"
         if self.main.too_large and origin.setters:
-            values |= request_placeholders(self.main, origin.setters, origin.overhead)
+            values["request"] = request_phrase(self.main.cause.key, origin.setters)
         return values
 
     def text(self) -> str:
@@ -446,30 +446,29 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def alternative(self) -> str:
         """Return the advice to show beside a fix with a drawback, such as a larger node beside a reduced request."""
-        if self.main.too_large and self.last_resort():
-            return "Add a node with more than {needs} {key}".format_map(self._values)
+        if self.main.too_large and self.last_resorts():
+            return "Add nodes with more than {needs} {key}".format_map(self._values)
         return self.origin.alternative
 
-    def last_resort(self) -> LastResort | None:
-        """Allow cutting an oversized request or giving up a zone, unless more specific advice exists."""
+    def last_resorts(self) -> Sequence[LastResort]:
+        """Return what the pod could give up, unless a setting has changed or more specific advice exists."""
         has_changed_setting = any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
-        if has_changed_setting or self.traced_hint or last_remark_with_hint(self.remarks):
-            return None
-        if self.origins.daemon_set or self._is_limited_by(CauseCode.POD_AFFINITY):
-            return None
+        if has_changed_setting or last_remark_with_hint(self.remarks) or self._is_limited_by(CauseCode.POD_AFFINITY):
+            return ()
+        if self.traced_hint:
+            return (last_remark_with_hint(self.surroundings) or self.origin).last_resorts
         wording = wording_of(self.main)
-        if wording is WORDING["TooLarge"] and self.main.cause.key in _DIVISIBLE_RESOURCES:
-            # The size of a node is no plausible request for a pod that asks for several times as much.
-            nearly_fits = (self.main.needs or 0) <= 2 * (self.main.max_allocatable or 0)
-            if nearly_fits:
-                return LastResort((FixKind.REQUEST,), "the pod can do with less")
+        if wording is WORDING["TooLarge"]:
+            return for_oversized_request(self.main)
+        if wording is WORDING[CauseCode.HOST_PORT]:
+            return [WITHOUT_HOST_PORT]
         # "Zone" means that the pod's nodeSelector or node affinity fails on the zone label.
-        if wording is WORDING["Zone"]:
+        if wording is WORDING["Zone"] and not self.origins.daemon_set:
             nodes_in_zone = rejected_nodes(self.reasons).difference(self.main.nodes)
             # The zone has no nodes, or only nodes that are reserved for other pods.
             if nodes_in_zone <= self.origins.bystanders:
-                return LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
-        return None
+                return [OTHER_ZONE]
+        return ()
 
     def hint_commands(self) -> list[str]:
         """Return the commands of the remark or origin that gave the hint, or else one that shows the faulty object."""

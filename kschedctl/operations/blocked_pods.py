@@ -65,10 +65,10 @@ class CandidateFinder(Struct, frozen=True):
         def allows(steps: CandidateSteps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
 
-        last_resort = cause.last_resort() if cause else None
+        last_resorts = cause.last_resorts() if cause else ()
         if self.closed_nodes or self._lacks_loaded_nodes(session):
             # The question itself takes nodes away, which is no reason to make the workload smaller.
-            last_resort = None
+            last_resorts = [last_resort for last_resort in last_resorts if FixKind.REQUEST not in last_resort.kinds]
             own = tuple(step for step in own if step.kind is not FixKind.SCALE_DOWN)
         pod_search = prepare_pod_search(
             session,
@@ -78,7 +78,7 @@ class CandidateFinder(Struct, frozen=True):
             costs=self.costs,
             closed_nodes=self.closed_nodes,
             allows=allows,
-            last_resort=last_resort,
+            last_resorts=last_resorts,
         )
         return replace(blocked, pod_search=pod_search, own_steps=own)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -41,3 +42,10 @@ def with_label(node: Node, label_name: str, new_value: str | None) -> Node:
     if new_value is not None:
         labels[label_name] = new_value
     return replace(node, metadata=replace(node.metadata, labels=labels))
+
+
+def with_allocatable(node: Node, amounts: Mapping[str, str]) -> Node:
+    """Return a copy of a node with other allocatable amounts. The capacity of those resources is set to match."""
+    status = node.status
+    status = replace(status, allocatable={**status.allocatable, **amounts}, capacity={**status.capacity, **amounts})
+    return replace(node, status=status)

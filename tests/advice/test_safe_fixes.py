@@ -161,7 +161,8 @@ def test_template_change_includes_the_strategy_that_its_rollout_needs(fixes):
 
 def test_request_that_fits_only_one_replica_is_not_suggested(fixes):
     cluster = [m.node("a", cpu=1900), *deployed("web", 2000, "", "")]
-    assert fixes("explain pod/web-0 -n shop --suggest", cluster) == []
+    suggestions = fixes("explain pod/web-0 -n shop --suggest", cluster)
+    assert not any("request" in text for text in texts(suggestions))
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])

@@ -221,7 +221,7 @@ def test_since_names_the_image_that_cannot_be_pulled():
     ("workload", "kind"), [(web(cpu=6000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
 )
 def test_last_resort_is_tested_and_conditional(command, workload, kind):
-    (fix,), _ = fixes_and_screen(Case(command, [m.node("a1")], [workload]))
+    (fix, *_), _ = fixes_and_screen(Case(command, [m.node("a1")], [workload]))
 
     assert (fix["kinds"], fix["proof"]) == ([kind], "passes")
     assert fix["text"].startswith("If ")

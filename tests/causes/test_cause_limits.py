@@ -5,7 +5,7 @@ import pytest
 from kschedctl.causes.pods.other_pods import TooFewDomains
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, job, patched, web
+from tests.support.cases import Case, job, patched
 from tests.support.check_clusters import app, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -73,19 +73,12 @@ ONE_PER_ZONE = {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnore
 NODES = [m.node("a1", "a"), m.node("b1", "b"), m.node("a2", "a"), m.node("b2", "b")]
 
 
-@pytest.mark.parametrize(("node_count", "advises_hostname"), [(2, False), (3, True), (4, True)])
-def test_one_replica_per_node_is_advised_if_there_are_enough_nodes(detected, node_count, advises_hostname):
+@pytest.mark.parametrize("node_count", [2, 3, 4])
+def test_too_few_zones_are_counted_whatever_the_number_of_nodes(detected, node_count):
     cause_of("web-5d4f-2", [*NODES[:node_count], *app("web", "a1", "b1", "", pod=ONE_PER_ZONE)])
     cause = detected[-1]
-    assert (cause.needed, cause.values, cause.node_count) == (3, ["a", "b"], node_count)
-    assert (m.HOSTNAME in cause.hint()) == advises_hostname
-
-
-@pytest.mark.parametrize("is_running", [False, True])
-def test_only_running_pods_make_a_new_rule_cost_an_outage(detected, is_running):
-    live = app("web", "a1", "b1", pod=ONE_PER_ZONE) if is_running else []
-    Case("simulate", [*NODES, *live], [web(3, **ONE_PER_ZONE)]).report()
-    assert ("outage" in detected[-1].hint()) == is_running
+    assert (cause.needed, cause.values) == (3, ["a", "b"])
+    assert m.HOSTNAME not in cause.hint()
 
 
 @pytest.mark.parametrize(("replicas", "needed"), [(2, set()), (3, {3})])

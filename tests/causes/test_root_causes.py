@@ -60,7 +60,7 @@ def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partiti
     part = result(command, [*NODES, stateful_set | {"status": {"updateRevision": "db-2"}}, stuck_pod])
     edits = [edit for fix in part["suggestions"] for change in fix["changes"] for edit in change["edits"]]
     assert (part["cause"]["code"] == "OldRevision") == is_old
-    assert [edit["deleted"] for edit in edits] == [True] * is_old
+    assert sum(edit["deleted"] for edit in edits) == is_old
 
 
 @pytest.mark.slow(keep=1)
@@ -236,16 +236,21 @@ def test_startup_taint_on_some_selected_nodes_is_counted_and_traced(command, age
     assert (cause["code"] == "NodeAgent") == bool(agent_selector)
 
 
-def test_ceiling_of_a_container_excludes_the_overhead():
+def lowered_requests(report):
+    (fix,) = (fix for fix in report["fixes"] if fix["kinds"] == ["request"])
+    return [operation["value"] for change in fix["changes"] for operation in change["patch"]]
+
+
+def test_lower_request_of_a_container_leaves_room_for_the_overhead():
     box = m.manifest("node.k8s.io/v1", "RuntimeClass", "box", handler="box", overhead={"podFixed": {"cpu": "500m"}})
-    cause = result("explain", [*NODES, box], m.pod("app", m.pod_spec(3800, runtimeClassName="box")))["cause"]
-    assert "at most 3500m" in cause["nextStep"]
+    report = result("explain", [*NODES, box], m.pod("app", m.pod_spec(3800, runtimeClassName="box")))
+    assert lowered_requests(report) == ["3100m"]
 
 
-def test_several_containers_get_the_total_to_shed():
+def test_one_of_several_containers_sheds_the_whole_excess():
     spec = m.pod_spec(2200)
     spec["containers"].append(spec["containers"][0] | {"name": "proxy"})
-    assert "by 400m in total" in result("explain", NODES, m.pod("app", spec))["cause"]["nextStep"]
+    assert lowered_requests(result("explain", NODES, m.pod("app", spec))) == ["1400m"]
 
 
 def test_daemon_set_pod_on_a_full_node_gets_priority_last():

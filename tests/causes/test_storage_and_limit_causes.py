@@ -87,9 +87,9 @@ def test_step_for_a_large_request_names_its_container_and_what_is_free():
     node["status"]["allocatable"]["cpu"] = "1"
     init = [{"name": "setup", "image": "app", "resources": {"requests": {"cpu": "2"}}}]
     cluster = [node, m.pod("agent", m.pod_spec(300, nodeName="a1"))]
-    step = result("explain", cluster, m.pod("app", m.pod_spec(100, initContainers=init)))["cause"]["nextStep"]
-    assert "init container setup" in step
-    assert "700m" in step
+    report = result("explain", cluster, m.pod("app", m.pod_spec(100, initContainers=init)))
+    assert "init container setup" in report["cause"]["nextStep"]
+    assert ["700m"] in [[edit["value"] for edit in fix["changes"][0]["patch"]] for fix in report["fixes"]]
 
 
 @pytest.mark.parametrize("template_class", ["disks", None])

@@ -6,13 +6,15 @@ requirement. `origin` is the requirement that the diagnosis blames, and `limit_o
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import Origin
+from kschedctl.causes.last_resorts import NODES_OF_VOLUME
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -89,6 +91,21 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
     def summary(self) -> str:
         """See `BlockCause.summary`."""
         return "no node can reach all volumes of the pod" if self.is_split else self._conflict_text
+
+    @property
+    def _may_follow_volume(self) -> bool:
+        """Whether a rule of the pod conflicts with a bound volume, so that changing the rule would keep the data."""
+        return not (self._fails_alone or self.is_split) and any(origin.bound_claim for origin in self._origins)
+
+    def last_resorts(self) -> Sequence[LastResort]:
+        """See `BlockCause.last_resorts`."""
+        return [NODES_OF_VOLUME] if self._may_follow_volume else super().last_resorts()
+
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        if self._may_follow_volume:
+            return "Copy the volume's data to storage that the selected nodes can reach"
+        return super().alternative()
 
     def hint(self) -> str:
         """Advise which requirement to change. The PV is never the one, because editing a PV does not move its disk."""

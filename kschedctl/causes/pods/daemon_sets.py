@@ -43,10 +43,7 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         values = self._values
         name = self.daemon_set.name
         if self.main.too_large:
-            return (
-                f"Lower the {values['key']} request of DaemonSet {name} below {values['largest']}, "
-                "or keep it off nodes this small"
-            )
+            return f"Check the {values['key']} request of DaemonSet {name}. If it is right, select only larger nodes"
         if self.code not in SHORTAGES:
             return super().hint()
         if len(self.nodes.names) > 1:
@@ -57,6 +54,8 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
 
     def alternative(self) -> str:
         """See `BlockCause.alternative`. Only the user can weigh the DaemonSet against the pods that it would evict."""
+        if self.main.too_large:
+            return "Let the DaemonSet select only larger nodes"
         if any(remark.code == "LowPriority" for remark in self.surroundings):
             return "Give it a higher PriorityClass, if you accept that it preempts other pods"
         return super().alternative()

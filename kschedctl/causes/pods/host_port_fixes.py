@@ -1,7 +1,8 @@
 """Propose fixes for a pod whose host ports are taken.
 
 For example, a pod binds ports 80 and 443. One node has only port 80 in use, and another has both. The candidates are
-to remove hostPort 80, and to remove both. The caller tests each candidate.
+to remove hostPort 80, and to remove both. A single port can also be replaced by a free one. The caller tests each
+candidate.
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, remove_op
+from kschedctl.objects.json_patch import Operation, add_op, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import HostPort
 
 _MAX_SETS: Final = 4
+_MAX_PORT_DISTANCE: Final = 10
+_HIGHEST_PORT: Final = 65535
 
 
 def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateStep]:
@@ -32,6 +35,28 @@ def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateS
     distinct_sets = dict.fromkeys(port_sets)
     for ports in sorted(distinct_sets, key=len)[:_MAX_SETS]:
         yield _remove_ports_step(context, set(ports))
+        if len(ports) == 1 and not context.spec.host_network:
+            yield from _other_port_steps(context, *ports)
+
+
+def _other_port_steps(context: FixContext, port: HostPort) -> Iterator[CandidateStep]:
+    """Yield the step that takes the next higher port which no node has in use, if one is near."""
+    ip, protocol, number = port
+    own_numbers = {own_number for _, _, own_number in context.record.pod_class.ports}
+    for new_number in range(number + 1, min(number + _MAX_PORT_DISTANCE, _HIGHEST_PORT) + 1):
+        if new_number not in own_numbers and not context.rows.port_conflicts((ip, protocol, new_number)).any():
+            operations = tuple(
+                add_op(new_number, "spec", containers_field, container_index, "ports", port_index, "hostPort")
+                for containers_field, container_index, port_index in _port_locations(context, {port})
+            )
+            yield CandidateStep(
+                FixKind.HOST_PORT,
+                f"Change hostPort {number}/{protocol} to {new_number}",
+                (PodPatch(operations),),
+                consequence="Clients must use the new port, and no program on the nodes may listen on it.",
+                cost_factor=1.1,
+            )
+            return
 
 
 def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> CandidateStep:

@@ -18,14 +18,15 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
+from kschedctl.causes.pods.pod_affinity_fixes import weaker_anti_affinity
 from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
+from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, ZONE
@@ -37,7 +38,7 @@ from kschedctl.scheduler.plugins.explanations.formatting import selector_text, t
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.whatif.own_nodes import marks_out_of_service
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
@@ -47,18 +48,16 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
     Attributes:
         topology_key: The key.
         values: Its values on the eligible nodes.
-        node_count: The number of those nodes.
         needed: The number of values that the rule needs.
         spreads_over_zones: Whether another constraint decides the zone of a new node.
-        has_pods: Whether the workload already has pods in the cluster, whose anti-affinity outlasts an edit.
+        pod: The pending pod, before admission.
     """
 
     topology_key: str
     values: list[str]
-    node_count: int
     needed: int
     spreads_over_zones: bool
-    has_pods: bool = True
+    pod: Pod | None = None
 
     @property
     def _is_spread(self) -> bool:
@@ -91,16 +90,20 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
         new_node = f"a node with another {self.topology_key}"
         if self.spreads_over_zones:
             new_node += " in a zone with the fewest replicas"
-        if self._is_spread:
-            return f"Add {new_node}"
-        change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
-        if not self.has_pods:
-            return f"Add {new_node}. Or, if replicas may share a {domain_noun(self.topology_key)}, {change}"
-        rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete all pods"
-        return (
-            f"Add {new_node}. Or, at the cost of an outage, {change} and {rollout}, "
-            "because running pods keep the old rule"
-        )
+        return f"Add {new_node}"
+
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        return self.hint()
+
+    def candidates(self) -> Iterator[CandidateStep]:
+        """Yield the weaker rules. A test of one pod would fail them, because the other replicas keep the old rule."""
+        yield from super().candidates()
+        kinds = (FixKind.AFFINITY_RELAX, FixKind.AFFINITY_DROP)
+        last_resort = LastResort(kinds, f"replicas may share a {domain_noun(self.topology_key)}")
+        if self.pod is not None and not self._is_spread:
+            for step in weaker_anti_affinity(self.pod, self.topology_key):
+                yield from last_resort.with_condition((step,))
 
 
 def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
@@ -137,10 +140,9 @@ def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
         field=f"spec.template.spec.{'topologySpreadConstraints' if is_spread else 'affinity.podAntiAffinity'}",
         topology_key=key,
         values=domains,
-        node_count=len(facts.nodes),
         needed=needed,
         spreads_over_zones=key != ZONE and any(constraint.topology_key == ZONE for constraint in hard_constraints),
-        has_pods=bool(facts.loaded.descendant_pods(workload_key(workload))),
+        pod=facts.pod.pod.source,
     )
 
 
@@ -266,7 +268,7 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     yield Remark(
         "TooFewNodes",
         "",
-        hint=f"Add {plural(replicas - node_count, 'node')} like {attempt.nodes[0]}, or set replicas to {node_count}",
+        hint=f"Add {plural(replicas - node_count, 'node')} like {attempt.nodes[0]}",
         candidates=tuple(_fewer_replicas(attempt, node_count)),
         reason=f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes_text}",
         covers_symptom=True,
@@ -294,8 +296,8 @@ def host_port_origin(cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> I
     """Yield an explanation if the pod has hostNetwork, which binds host ports although the spec shows no hostPort."""
     if pod.spec.host_network:
         yield Origin(
-            hint=f"Make the program listen on another port than {cause.key} and change its containerPort, or turn off "
-            "hostNetwork. If the port's holder does the same job, run only one on each node",
+            hint=f"Make the program listen on another port than {cause.key} and change its containerPort. "
+            "If the port's holder does the same job, run only one on each node",
             remarks=(Remark("HostNetwork", "with hostNetwork: true, each containerPort is a host port"),),
         )
 
@@ -308,12 +310,7 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
         return
     for record in (record for record in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(record.pod)):
         if any(f"{port}/{protocol}" == cause.key for _, protocol, port in host_ports(record.pod.spec)):
-            yield Remark(
-                "PortHolder",
-                "the DaemonSet would take that port on new nodes too",
-                attempt.origin.hint
-                or "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
-            )
+            yield Remark("PortHolder", "the DaemonSet would take that port on new nodes too")
             return
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import combinations, islice
-from typing import Final
+from typing import Any, Final
 
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
@@ -18,7 +18,8 @@ from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op
+from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
 from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
@@ -50,20 +51,40 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
             yield [(step,) for step in _term_fixes(context, field, term_index, term)]
 
 
+def weaker_anti_affinity(pod: Pod, topology_key: str) -> Iterator[CandidateStep]:
+    """Yield the ways to let replicas share a domain of `topology_key`: allow one per node, or only prefer to part."""
+    rules = pod.spec.affinity.pod_anti_affinity if pod.spec.affinity else None
+    for term_index, term in enumerate(rules.required if rules else ()):
+        if term.topology_key == topology_key:
+            patch = _topology_key_patch("podAntiAffinity", term_index, HOSTNAME)
+            text = f"Set the anti-affinity's topologyKey to {HOSTNAME}"
+            yield CandidateStep(FixKind.AFFINITY_RELAX, text, (patch,), consequence="Each still gets its own node.")
+            patch = _preferred_patch(to_document(pod), "podAntiAffinity", term_index)
+            yield CandidateStep(FixKind.AFFINITY_DROP, "Make the anti-affinity preferred", (patch,))
+
+
+def _topology_key_patch(field: str, term_index: int, topology_key: str) -> PodPatch:
+    return PodPatch((add_op(topology_key, "spec", "affinity", field, _REQUIRED, term_index, "topologyKey"),))
+
+
+def _preferred_patch(document: Any, field: str, term_index: int) -> PodPatch:
+    """Return the patch that moves a required term of a pod's `document` to the preferred ones."""
+    rules_path = ("spec", "affinity", field)
+    preferred_term = {"weight": 100, "podAffinityTerm": document["spec"]["affinity"][field][_REQUIRED][term_index]}
+    add_preferred = add_with_parents(document, preferred_term, *rules_path, _PREFERRED, "-")
+    return PodPatch((remove_op(*rules_path, _REQUIRED, term_index), add_preferred))
+
+
 def _term_fixes(context: FixContext, field: str, term_index: int, term: PodAffinityTerm) -> Iterator[CandidateStep]:
     """Yield the alternatives for one term: make it preferred, search another namespace, or change its topology key.
 
     `field` is "podAffinity" or "podAntiAffinity".
     """
     is_affinity = field == "podAffinity"
-    rules_path = ("spec", "affinity", field)
-    term_path = (*rules_path, _REQUIRED, term_index)
+    term_path = ("spec", "affinity", field, _REQUIRED, term_index)
     rule_text = f"{_RULE_NAMES[field]} {_selector_phrase(term)}"
 
-    written_term = context.document["spec"]["affinity"][field][_REQUIRED][term_index]
-    preferred_term = {"weight": 100, "podAffinityTerm": written_term}
-    add_preferred = add_with_parents(context.document, preferred_term, *rules_path, _PREFERRED, "-")
-    patch = PodPatch((remove_op(*term_path), add_preferred))
+    patch = _preferred_patch(context.document, field, term_index)
     yield CandidateStep(FixKind.AFFINITY_DROP, f"Make the {rule_text} over {term.topology_key} preferred", (patch,))
 
     namespace = _unsearched_namespace(context, term) if is_affinity else None
@@ -76,7 +97,7 @@ def _term_fixes(context: FixContext, field: str, term_index: int, term: PodAffin
         yield from _label_namespace(context, term, namespace)
 
     for other_key in _other_topology_keys(term.topology_key, wider=is_affinity):
-        patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
+        patch = _topology_key_patch(field, term_index, other_key)
         fix_text = f"Change the {rule_text} from {term.topology_key} to {other_key}"
         yield CandidateStep(FixKind.AFFINITY_RELAX, fix_text, (patch,))
 

@@ -73,7 +73,7 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
     excluded_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | zones_without_new_nodes(context.session)
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in excluded_zones])
-    volume_labels = _volume_topology(context)
+    volume_labels = volume_topology(context)
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
     mentions_zone = ZONE in str((context.spec.node_selector, context.spec.affinity))
@@ -139,7 +139,7 @@ def _spreads_over_zones(context: FixContext) -> bool:
         if constraint.when_unsatisfiable == "DoNotSchedule"
     ]
     topology_keys += [term.topology_key for term in (anti_affinity.required if anti_affinity else ())]
-    return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
+    return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and volume_topology(context))
 
 
 def add_nodes_text(
@@ -200,7 +200,7 @@ def _add_nodes_step(
         node_count = nodes_per_copy + 1 if index < remainder else nodes_per_copy
         labels = template.metadata.labels
         changed_labels = {key: value for key, value in labels.items() if source.metadata.labels.get(key) != value}
-        edits.append(ObjectCreation(_new_node_objects(context, template, source, node_count)))
+        edits.append(ObjectCreation(new_node_objects(context, template, source, node_count)))
         additions.append(AddNode(node_count, source.name, labels=changed_labels, first=True))
         if location := _location_text(template, changed_labels):
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
@@ -219,7 +219,7 @@ def _add_nodes_step(
     )
     if warning := _trade_off_warning(context, used_copies):
         return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, consequence=warning)
-    if locations and _volume_topology(context):
+    if locations and volume_topology(context):
         return replace(step, consequence="That adds cost. The pod's volumes require that location.")
     return step
 
@@ -259,7 +259,7 @@ def add_nodes_like(
     if not type_rows:
         return None
     source_node = context.cluster.nodes.objects[type_rows[0]]
-    node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
+    node_creation = ObjectCreation(new_node_objects(context, source_node, source_node, new_node_count))
     return CandidateStep(
         FixKind.NEW_NODE,
         add_nodes_text(source_node, new_node_count, lacks_pool=_lacks_node_pool_object(context, source_node))
@@ -272,18 +272,12 @@ def add_nodes_like(
 
 
 def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
-    """Return the `node_rows` that are worth copying for the pod, starting with the nodes that it nearly fits.
-
-    Such a node is meant for the pod, is large enough, has no accelerator that the pod would waste, and is in a pool
-    that the user can grow.
-    """
+    """Return the `node_rows` that are worth copying and large enough, starting with those that the pod nearly fits."""
     nodes = context.cluster.nodes.objects
-    names = {node.name for node in _own_workers(context)} - _nodes_not_to_copy(context)
+    names = {node.name for node in nodes_to_copy(context)}
     suitable_mask = np.array([node.name in names for node in nodes], bool)
     for resource, requested_amount in context.requests.items():
         suitable_mask &= context.allocatable(resource) >= requested_amount
-    if not _needs_devices(context):
-        suitable_mask &= ~_accelerator_mask(context)
     suitable_rows = node_rows[suitable_mask[node_rows]]
 
     # Each failed filter counts 1. A shortage counts less, because a new node starts empty.
@@ -291,6 +285,15 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     distance_from_fit = sum(filter_masks) + context.shortfall() / 2
     closest_first = distance_from_fit[suitable_rows].argsort(kind="stable")
     return [int(row) for row in suitable_rows[closest_first]]
+
+
+def nodes_to_copy(context: FixContext) -> list[Node]:
+    """Return the nodes that are meant for the pod, have no accelerator that it would waste, and can be multiplied."""
+    excluded_names = _nodes_not_to_copy(context)
+    if not _needs_devices(context):
+        node_names = context.cluster.nodes.names
+        excluded_names.update(node_names[row] for row in np.flatnonzero(_accelerator_mask(context)))
+    return [node for node in _own_workers(context) if node.name not in excluded_names]
 
 
 def _nodes_not_to_copy(context: FixContext) -> set[str]:
@@ -365,7 +368,7 @@ def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
     return np.asarray(np.any([context.rejected_by_plugin.get(plugin, empty_mask) for plugin in plugins], axis=0))
 
 
-def _volume_topology(context: FixContext) -> Mapping[str, str]:
+def volume_topology(context: FixContext) -> Mapping[str, str]:
     """Return the labels that a new node needs to reach the pod's bound volumes, from the first term of each PV.
 
     The result is empty if a volume is on one host, uses an operator other than In, or contradicts another volume.
@@ -400,7 +403,7 @@ def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
 
 
-def _new_node_objects(
+def new_node_objects(
     context: FixContext, template: Node, source_node: Node, new_node_count: int
 ) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
     """Return new nodes like `template`, with the DaemonSet pods, CSINodes and ResourceSlices of `source_node`.

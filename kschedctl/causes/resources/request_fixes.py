@@ -1,7 +1,8 @@
 """Propose lower requests for a pod that NodeResourcesFit rejects.
 
 If a pod requests 4 cpu and the emptiest node has 3100m free, the candidate is "Lower the cpu request to 3100m". If
-that node also lacks memory, both requests are lowered together.
+that node also lacks memory, both requests are lowered together. If that leaves other replicas pending, the search asks
+the candidate for the amount with which all of them fit.
 
 Amounts are in the scheduler's units: millicores for cpu, and bytes for memory. A node is identified by its row in the
 scheduler's node table.
@@ -16,6 +17,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.resources.equal_shares import equal_shares
 from kschedctl.causes.resources.node_setting_fixes import node_setting_fixes
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
@@ -57,9 +59,27 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSt
             step = lower_request_step(context, resource_name, max_request)
             if step is not None and max_request < context.free(resource_name)[rows_to_fit].min():
                 step = replace(step, consequence=f"{step.consequence} It leaves 10% of the node for system pods.")
+            if step is not None and not is_daemon_set_pod(context.record.pod):
+                resize = partial(_step_for_replicas, context, node_rows, short_resources, resource_name, max_request)
+                step = replace(step, with_pod_count=resize)
             steps.append(step)
         if all(steps):
             yield tuple(filter(None, steps))
+
+
+def _step_for_replicas(
+    context: FixContext,
+    node_rows: Ints,
+    short_resources: tuple[str, ...],
+    resource_name: str,
+    max_request: int,
+    pod_count: int,
+) -> CandidateStep | None:
+    """Return the cut of one of the `short_resources` with which `pod_count` replicas fit, or None if there is none."""
+    shares = equal_shares(context, node_rows, short_resources, pod_count)
+    if shares is None:
+        return None
+    return lower_request_step(context, resource_name, min(max_request, shares[resource_name]))
 
 
 def _rows_of_pending_daemon_set_pods(context: FixContext) -> Iterator[int]:

@@ -22,6 +22,7 @@ from kschedctl.admission.refused_fields import containers_by_path, resource_sett
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
 from kschedctl.causes.inherited import InheritedField, inherited_field, overhead_source, written_spec
+from kschedctl.causes.last_resorts import LARGER_NODES, REQUEST_BELOW_LIMIT, SMALLER_REQUEST
 from kschedctl.causes.naming import kubectl_command, listed, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
@@ -102,6 +103,7 @@ def _defaulted_request_origins(resource: str, pod: AdmittedPod, objects: ObjectS
             remarks=(Remark("DefaultRequest", f"container {name} sets resources.limits.{resource}, but no request"),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
             demand="its request defaults to its limit of" if amount == pod_requests(pod.spec).get(resource) else "",
+            last_resorts=(REQUEST_BELOW_LIMIT,),
         )
     defaulted_names = [name]
     for other in written.containers:
@@ -189,6 +191,7 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
             f"{text}, so another node like {largest.name} does not help",
             f"Add a node with more {resource} than {largest.name}, "
             "or lower the request of the pod or of those DaemonSets",
+            last_resorts=(SMALLER_REQUEST, LARGER_NODES),
         )
 
 

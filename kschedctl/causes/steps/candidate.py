@@ -40,6 +40,8 @@ class CandidateStep(StepDescription, frozen=True):
         node_row: The row of the only node that the candidate can help, if there is just one.
         fits_on: The node on which the pod then fits, if the cause that proposes the candidate knows it.
         with_node_count: Returns the same candidate for another number of nodes, in case one is not enough.
+        with_pod_count: Returns the same cut of a request, deep enough for that many pods to fit, or None.
+        last_resort: What makes a disruptive candidate acceptable, so that a deeper cut gets the same condition.
     """
 
     # These two fields are repeated so that they can be passed by position.
@@ -52,6 +54,8 @@ class CandidateStep(StepDescription, frozen=True):
     node_row: int | None = None
     fits_on: str = ""
     with_node_count: Callable[[int], CandidateStep] | None = None
+    with_pod_count: Callable[[int], CandidateStep | None] | None = None
+    last_resort: LastResort | None = None
 
     @classmethod
     def from_step(cls, step: ChangeStep) -> CandidateStep:
@@ -69,15 +73,21 @@ CandidateSteps = tuple[CandidateStep, ...]
 
 
 class LastResort(Struct, frozen=True):
-    """Disruptive `kinds` of fix that are right on a `condition` which only the user can check."""
+    """Some `kinds` of fix to try if no other passes, and the `condition` on which they are right, if there is one.
+
+    Only the user can check such a condition, for example that "the pod can do with less".
+    """
 
     kinds: tuple[FixKind, ...]
-    condition: str
+    condition: str = ""
 
-    def with_condition(self, step: CandidateStep) -> CandidateStep:
-        """Return a candidate worded as "If CONDITION, ...". It then counts as a trade-off, so reports may show it."""
-        text = f"If {self.condition}, {lower_first(step.text)}"
-        return replace(step, text=text, risk=Risk.TRADE_OFF, is_last_resort=True)
+    def with_condition(self, steps: CandidateSteps) -> CandidateSteps:
+        """Return candidates worded as "If CONDITION, ...". They count as a trade-off, so reports may show them."""
+        if not self.condition:
+            return steps
+        first, *others = (replace(step, risk=Risk.TRADE_OFF, last_resort=self) for step in steps)
+        first = replace(first, text=f"If {self.condition}, {lower_first(first.text)}", is_last_resort=True)
+        return first, *others
 
 
 def patch_candidate(

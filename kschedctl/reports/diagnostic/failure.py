@@ -20,6 +20,7 @@ from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _UNDOING_KINDS: Final = frozenset({"revert", "undo"})
+_LOWERING_KINDS: Final = frozenset({"request", "selector-relax", "selector-drop", "affinity-relax", "affinity-drop"})
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
@@ -111,7 +112,7 @@ def _steps(
         advice = alternatives if is_followed and alternatives else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
-    only_lowers_demands = all(fix.kinds in (["request"], ["selector-relax"]) for fix in fixes)
+    only_lowers_demands = all(_LOWERING_KINDS.issuperset(fix.kinds) for fix in fixes)
     return [*tested, *(alternatives if adds_doubtful_nodes or only_lowers_demands else ()), *subject.steps]
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.quantity import ZERO, is_quantity, parse_quantity
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.changes import change_parsers as parsers
@@ -65,7 +66,9 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
             name = argument.get("name", "")
             labels = argument.get("labels", {}) | ({ZONE: argument["zone"]} if "zone" in argument else {})
             template = None if like else decode_node(argument["template"])
-            return [AddNode(count, like, template, name, labels, first=argument.get("first", False))]
+            allocatable = _allocatable_amounts(argument.get("allocatable", {}))
+            first = argument.get("first", False)
+            return [AddNode(count, like, template, name, labels, first=first, allocatable=allocatable)]
         case "add-object":
             return [AddObject(argument, context.namespace or DEFAULT_NAMESPACE)]
         case "right-size":
@@ -75,6 +78,15 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
         case "autoscale":
             return [CountNewNodes()]
     return [context.patch(argument)]
+
+
+def _allocatable_amounts(amounts: Mapping[str, str | float]) -> dict[str, str]:
+    for resource, amount in amounts.items():
+        if not is_quantity(amount) or parse_quantity(amount) < ZERO:
+            raise UsageError(
+                f"add-node: allocatable.{resource} is {amount!r}; expected a quantity of at least 0, such as 8 or 32Gi"
+            )
+    return {resource: str(amount) for resource, amount in amounts.items()}
 
 
 def describe_entry(kind: str, argument: Any, context: ChangeContext) -> str:
@@ -100,7 +112,13 @@ def change_entry(change: Change) -> Mapping[str, Any]:
             return {"add-object": manifest}
         case AddNode(count, like, template, name, labels, None):
             other_labels = {key: value for key, value in labels.items() if key != ZONE}
-            options = {"zone": labels.get(ZONE), "labels": other_labels, "name": name, "first": change.first}
+            options = {
+                "zone": labels.get(ZONE),
+                "labels": other_labels,
+                "allocatable": dict(change.allocatable),
+                "name": name,
+                "first": change.first,
+            }
             node = None if like or not template else {"apiVersion": "v1", "kind": "Node", **to_document(template)}
             source: dict[str, Any] = {"template": node} if node else {"like": like}
             return {"add-node": source | {"count": count} | {key: value for key, value in options.items() if value}}

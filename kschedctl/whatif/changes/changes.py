@@ -30,7 +30,7 @@ from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import delete_workload
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
-from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
+from kschedctl.simulation.node_edits import with_allocatable, with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
 from kschedctl.simulation.replicas import is_in_rollout, resume_controller, scale
 from kschedctl.simulation.store import Store
@@ -216,6 +216,7 @@ class AddNode(Change):
         labels: Labels to add or override. A zone label brings the other labels of that zone with it.
         csi_node: The CSI drivers and attach limits of each new node.
         first: Add them before all other changes, so that a failure or a taint can include them.
+        allocatable: Allocatable amounts to add or override, as for a larger instance type.
     """
 
     count: int = 1
@@ -225,6 +226,7 @@ class AddNode(Change):
     labels: Mapping[str, str] = field(default_factory=dict)
     csi_node: CsiNode | None = None
     first: bool = field(default=False, kw_only=True, repr=False)
+    allocatable: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
@@ -252,7 +254,8 @@ class AddNode(Change):
                 labels = {**labels, HOSTNAME: self.name}
         labels = {**cluster.labels_in_zone(labels, zone), **self.labels}
         metadata = replace(base_node.metadata, name=self.name or base_node.name, labels=labels)
-        return default_node(replace(base_node, metadata=metadata))
+        node = default_node(replace(base_node, metadata=metadata))
+        return with_allocatable(node, self.allocatable) if self.allocatable else node
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,105 @@
+"""Propose nodes of a larger size, for a pod that does not fit even on an empty node.
+
+For example, a pod requests 4 cpu, and the nodes of its pool have 3920m allocatable. Instance types double in size, so
+the candidate is a copy of such a node with twice the cpu. It keeps the labels, taints and DaemonSet pods.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from functools import partial
+from typing import Final
+
+from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
+from kschedctl.causes.pools.new_node_fixes import new_node_objects, nodes_to_copy, volume_topology, zone_phrase
+from kschedctl.causes.resources.request_fixes import quantity_text
+from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import ObjectCreation
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.units import format_total
+from kschedctl.objects.well_known import ZONE
+from kschedctl.simulation.node_edits import with_allocatable
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_SIZE_FACTORS: Final = (1, 2, 4, 8, 16)
+"""A request that needs a still larger node is more likely a mistake."""
+_SIZE_LABEL_WORDS: Final = ("instance-type", "instance-size", "instance-cpu", "instance-memory")
+
+
+def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Iterator[CandidateStep]:
+    """Yield a candidate with one enlarged copy of the pod's largest node. The search later raises the count."""
+    selection = str((context.spec.node_selector, context.spec.affinity))
+    if is_daemon_set_pod(context.record.pod) or any(word in selection for word in _SIZE_LABEL_WORDS):
+        return  # The pod is tied to one node, or to a size.
+    nodes = {node.name: node for node in nodes_to_copy(context) if node.name not in closed_nodes}
+    factors_by_node = {name: factors for name, node in nodes.items() if (factors := _size_factors(context, node))}
+    if not factors_by_node:
+        return
+    # A copy fails the same other filters as its source, for example if the pod's volume is in another zone.
+    other_rejections = [mask for plugin, mask in context.rejected_by_plugin.items() if plugin != "NodeResourcesFit"]
+
+    def preference(name: str) -> tuple[int, int, str]:
+        row = context.cluster.nodes.row_of[name]
+        return sum(mask[row] for mask in other_rejections), max(factors_by_node[name].values()), name
+
+    name = min(factors_by_node, key=preference)
+    yield _larger_nodes_step(context, nodes[name], factors_by_node[name], new_node_count=1)
+
+
+def _size_factors(context: FixContext, node: Node) -> dict[str, int]:
+    """Return the factor by which each scarce resource must grow to hold the pod beside the node's DaemonSet pods.
+
+    The result is empty if the node is large enough already, or if no usual size is.
+    """
+    cluster = context.cluster
+    row = cluster.nodes.row_of[node.name]
+    records = (cluster.pods.records[pod_id] for pod_id in cluster.usage.pods[row])
+    daemon_requests = [record.pod_class.requests for record in records if is_daemon_set_pod(record.pod)]
+    factors = {}
+    for resource, amount in context.requests.items():
+        needed = amount + sum(requests.get(resource, 0) for requests in daemon_requests)
+        allocatable = _amount(node.status.allocatable, resource)
+        possible_factors = _SIZE_FACTORS if resource in DIVISIBLE_RESOURCES else (1,)
+        factor = next((factor for factor in possible_factors if factor * allocatable >= needed), None)
+        if factor is None:
+            return {}
+        if factor > 1:
+            factors[resource] = factor
+    return factors
+
+
+def _amount(amounts: Mapping[str, str | int | float], resource: str) -> int:
+    return to_resource_units(resource, parse_quantity(amounts.get(resource, 0)))
+
+
+def _larger_nodes_step(
+    context: FixContext, source: Node, factors: Mapping[str, int], new_node_count: int
+) -> CandidateStep:
+    allocatable = {}
+    sizes = []
+    for resource, factor in factors.items():
+        amount = _amount(source.status.allocatable, resource)
+        allocatable[resource] = quantity_text(resource, factor * amount)
+        capacity = max(amount, _amount(source.status.capacity, resource))
+        sizes.append(f"{format_total(resource, factor * capacity)} {resource}")
+    pool = node_pool(source)
+    zone = source.metadata.labels.get(ZONE)
+    location = f", in {zone_phrase(zone)}" if zone and pool and volume_topology(context) else ""
+    model = f"those in pool {pool}" if pool else source.name
+    template = with_allocatable(source, allocatable)
+    return CandidateStep(
+        FixKind.NEW_NODE,
+        f"Add {plural(new_node_count, 'node')} like {model}, but with {' and '.join(sizes)}{location}",
+        (ObjectCreation(new_node_objects(context, template, source, new_node_count)),),
+        explicit_changes=(AddNode(new_node_count, source.name, first=True, allocatable=allocatable),),
+        dedup_key="larger",
+        is_last_resort=True,
+        with_node_count=partial(_larger_nodes_step, context, source, factors),
+    )

@@ -1,0 +1,154 @@
+"""A change that only the user can judge is tested for all replicas, and is offered with its condition."""
+
+import pytest
+
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, annotated, patched, web
+from tests.support.check_clusters import running
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+commands = pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
+
+
+def passing_fixes(case):
+    """Return the fixes by kind, after checking that each one gets all pods scheduled."""
+    fixes = case.run().report["fixes"]
+    for fix in fixes:
+        assert fix["proof"] == "passes"
+        changes = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}
+        changes["changes"] = [change["entry"] for change in fix["changes"]]
+        gate = Case("simulate --changes fix.json", case.files["cluster"], case.files["release"], fix=changes)
+        assert gate.report()["verdict"] != "no"
+    return {"+".join(fix["kinds"]): fix for fix in reversed(fixes)}
+
+
+def written_values(fix):
+    return [operation.get("value") for change in fix["changes"] for operation in change["patch"]]
+
+
+def nodes_with_free_cpu(*free):
+    nodes = [s.node(f"a{index}") for index in range(len(free))]
+    pods = [s.pod(f"on-{index}", on=f"a{index}", spec=m.pod_spec(4000 - cpu)) for index, cpu in enumerate(free)]
+    return [*nodes, *pods]
+
+
+def container(**fields):
+    return {"name": "main", "image": "example.com/app:1", **fields}
+
+
+@commands
+@pytest.mark.parametrize(("replicas", "request_"), [(1, "3500m"), (2, "3"), (3, "1750m"), (4, "1500m")])
+def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, replicas, request_):
+    fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(replicas, 5000)]))
+
+    assert written_values(fixes["request"]) == [request_]
+
+
+@commands
+def test_two_requests_are_lowered_together(command):
+    resources = {"requests": {"cpu": "5", "memory": "20Gi"}}
+
+    fixes = passing_fixes(Case(command, [m.node("a1")], [web(2, containers=[container(resources=resources)])]))
+
+    assert written_values(fixes["request+request"])[0] == "2"
+
+
+@commands
+def test_request_that_defaults_to_a_limit_is_set(command):
+    release = [web(2, containers=[container(resources={"limits": {"cpu": "16"}})])]
+
+    fixes = passing_fixes(Case(command, nodes_with_free_cpu(3000, 2000), release))
+
+    assert written_values(fixes["request"]) == [{"cpu": "2"}]
+
+
+@commands
+@pytest.mark.parametrize(("cpu", "agent_cpu", "node_cpu"), [(5000, 100, "8"), (7950, 100, "16"), (3950, 100, "8")])
+def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, agent_cpu, node_cpu):
+    agent = m.workload("DaemonSet", "agent", m.pod_spec(agent_cpu))
+    cluster = [s.node("a1"), agent, s.pod("agent-1", agent, on="a1", spec=m.pod_spec(agent_cpu))]
+
+    fixes = passing_fixes(Case(command, cluster, [web(3, cpu)]))
+
+    (change,) = fixes["new-node"]["changes"]
+    assert change["entry"]["add-node"]["allocatable"] == {"cpu": node_cpu}
+    assert change["entry"]["add-node"]["count"] == (3 if node_cpu == "8" and cpu == 5000 else 2)
+
+
+@commands
+@pytest.mark.parametrize(
+    "workload", [web(1, 300_000), web(1, 20_000, nodeSelector={"node.kubernetes.io/instance-type": "small"})]
+)
+def test_no_larger_node_is_made_up_if_none_could_exist(command, workload):
+    node = m.node("a1")
+    node["metadata"]["labels"]["node.kubernetes.io/instance-type"] = "small"
+
+    assert "new-node" not in passing_fixes(Case(command, [node], [workload]))
+
+
+@commands
+@pytest.mark.parametrize(("cpu", "values"), [(100, [[None], [9102]]), (90_000_000, [])])
+def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
+    def binding(*ports, cpu=100):
+        resources = {"requests": {"cpu": f"{cpu + 1}m"}}
+        return [container(resources=resources, ports=[{"containerPort": port, "hostPort": port} for port in ports])]
+
+    agent = m.workload("DaemonSet", "agent", {"containers": binding(9100, 9101)})
+    cluster = [s.node("a1"), agent, s.pod("agent-1", agent, on="a1", spec={"containers": binding(9100, 9101)})]
+    case = Case(command, cluster, [web(1, containers=binding(9100, cpu=cpu))])
+
+    passing_fixes(case)
+
+    report = case.run().report
+    assert [written_values(fix) for fix in report["fixes"]] == values[: 2 if command == "explain" else 1]
+    assert "hostPort" not in report["blocked"][0]["cause"]["nextStep"]
+
+
+def one_per_zone(replicas):
+    term = {"labelSelector": m.selector("web"), "topologyKey": m.ZONE}
+    return web(replicas, affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
+
+
+@commands
+@pytest.mark.parametrize(("nodes", "kind"), [("a1 a2 b1", "affinity-relax"), ("a1 b1", "affinity-drop")])
+def test_zonal_anti_affinity_is_weakened_as_little_as_works(command, nodes, kind):
+    cluster = [m.node(name, name[0]) for name in nodes.split()]
+
+    fixes = passing_fixes(Case(command, cluster, [one_per_zone(3)]))
+
+    assert list(fixes)[-1] == kind
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
+    cluster = [m.node(name, name[0]) for name in ("a1", "a2", "a3", "b1")]
+    cluster += running(one_per_zone(4), "a1", "b1", "", "")
+
+    fixes = passing_fixes(Case(command, cluster))
+
+    strategy = written_values(fixes["affinity-relax+rollout"])[-1]
+    assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
+
+
+def disk_in_zone(zone):
+    claim = s.pvc("data", volumeName="disk") | {"status": {"phase": "Bound"}}
+    claim = annotated(claim, {"pv.kubernetes.io/bind-completed": "yes"})
+    return [m.storage_class(), claim, patched(m.zonal_volume(claim, zone), metadata={"name": "disk"})]
+
+
+@commands
+def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
+    cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("a")]
+    release = [web(1, volumes=s.with_pvc("data")["volumes"], nodeSelector={m.ZONE: "b"})]
+
+    assert list(passing_fixes(Case(command, cluster, release))) == ["selector-drop"]
+
+
+@commands
+def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
+    cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("b")]
+
+    fixes = passing_fixes(Case(command, cluster, [web(1, 20_000, volumes=s.with_pvc("data")["volumes"])]))
+
+    assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
