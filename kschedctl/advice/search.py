@@ -8,7 +8,7 @@ drain leaves the pods of web and api pending, `FixSearch.for_question` finds wha
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import islice, product
+from itertools import dropwhile, islice, product
 from typing import Final
 
 from msgspec.structs import replace
@@ -31,6 +31,7 @@ from kschedctl.advice.question_steps import (
     binding_mode_steps,
     deadlock_steps,
     pool_selector_steps,
+    resume_steps,
     stale_pod_steps,
     surge_steps,
     uncordon_steps,
@@ -66,6 +67,7 @@ _GENERATORS: Final[tuple[StepGenerator, ...]] = (
     stale_pod_steps,
     old_revision_steps,
     recreate_steps,
+    resume_steps,
     uncordon_steps,
     pool_selector_steps,
     binding_mode_steps,
@@ -110,7 +112,7 @@ class FixSearch:
         if not simulations and not question_failures.refused:
             return self._fix_from_options(question_failures.options)
 
-        main_fix = build_fix(trials, simulations, _GENERATORS)
+        main_fix = self._with_smallest_quotas(simulations, build_fix(trials, simulations, _GENERATORS))
         blocked_workloads = trials.failures(simulations).blocked.union(question_failures.refused)
         # If only the cluster has recorded a refusal, no trial can show that a fix ends it.
         unverified_workloads = trials.question.recorded_refusals
@@ -132,6 +134,22 @@ class FixSearch:
 
         answer = CommandAnswer(passes=not unverified_workloads, remaining=unverified_workloads)
         return [within(self._ready_for_report(fix, fixable_workloads), answer) for fix in fixes]
+
+    def _with_smallest_quotas(self, simulations: Sequence[FailedSimulation], fix: Fix) -> Fix:
+        """Work out the quotas of a fix again, if a later step changes the pods for which they were raised.
+
+        For a request of `600` in place of `600m`, the quota blocks the pod first, and rises by 600 cpu. Only then does
+        the request prove to be at fault.
+        """
+        later_steps = dropwhile(lambda step: step.kind is not FixKind.QUOTA, fix.steps)
+        if not (fix.is_complete and any(step.evidence or step.kind is FixKind.REQUEST for step in later_steps)):
+            return fix
+        self.trials.allow(MAX_CYCLES)
+        other_steps = tuple(step for step in fix.steps if step.kind is not FixKind.QUOTA)
+        if self.trials.attempt(simulations, other_steps) is None:
+            return fix
+        resized_fix = build_fix(self.trials, simulations, [quota_steps], other_steps)
+        return resized_fix if resized_fix.is_complete else fix
 
     def _fix_from_options(self, options_per_failure: Sequence[Steps]) -> list[Fix]:
         """Fix failed checks that offer their own steps, by picking one step for each failure.

@@ -31,14 +31,17 @@ StepGenerator = Callable[[Trials, Failures], Iterator[Steps]]
 
 
 def build_fix(
-    trials: Trials, initial_simulations: Sequence[FailedSimulation], generators: Sequence[StepGenerator]
+    trials: Trials,
+    initial_simulations: Sequence[FailedSimulation],
+    generators: Sequence[StepGenerator],
+    first_steps: Steps = (),
 ) -> Fix:
-    """Add steps until the whole question passes, or until no generator has a step that helps.
+    """Add steps to the `first_steps` until the whole question passes, or no generator has one that helps.
 
     The `reach` of the returned fix says how far the search got. The fix has no steps if nothing helped.
     """
     simulations = initial_simulations
-    steps: Steps = ()
+    steps = first_steps
     fails_only_in_some_orders = False
     for _ in range(_MAX_ROUNDS):
         extended_steps = _extend_steps(trials, trials.failures(simulations, steps), generators)

@@ -3,6 +3,9 @@
 import pytest
 
 from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cases import Case, web
+from tests.support.check_clusters import running
 from tests.support.mutated_workloads import container, deployment, manifest, nodes
 from tests.support.own_formats import scenario
 
@@ -50,3 +53,15 @@ def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):
     code, text = run(ask, COMMANDS[0], {"limits.ephemeral-storage": "1Gi", "limits.cpu": "100"})
     assert code == 1
     assert "raise" not in text.lower()
+
+
+@pytest.mark.parametrize("command", ["simulate", "gate"])
+@pytest.mark.parametrize("wrong_cpu", [600_000, 9000])
+def test_quota_is_not_raised_for_a_request_that_the_fix_takes_back(in_tmp_path, command, wrong_cpu):
+    cluster = [m.node("a1"), m.quota({"requests.cpu": "1500m"}), *running(web(2, 600), "a1", "a1")]
+
+    fix = Case(command, cluster, [web(2, wrong_cpu, image="example.com/app:2")]).run().report["fixes"][0]
+
+    quotas = [change for change in fix["changes"] if change["object"]["kind"] == "ResourceQuota"]
+    assert fix["proof"] == "passes"
+    assert [operation["value"] for change in quotas for operation in change["patch"]] == ["1800m"]

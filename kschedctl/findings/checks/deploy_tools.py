@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.findings.checks.admission import APPLY_REJECTED
@@ -26,7 +28,7 @@ from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
-from kschedctl.workloads.workload import pod_template, user_facing_key
+from kschedctl.workloads.workload import pod_template, setting_of, user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.apiserver.apply_method import ApplyMethods
@@ -153,17 +155,18 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
             assert reason.wording is not None
             wait = f"it waits for that {reason.blocker.kind} to become healthy" if field else reason.wording.reason
             verb = "Delete" if "failed" in controller.stall else "Resume"
-            means = f" with {field}: false" if field else ""
-            step = f"{verb} {title_of(reason.blocker)}{means}, or deploy it last"
+            step = f"{verb} {title_of(reason.blocker)}, or deploy it last"
             if reason.blocker.kind == "PersistentVolumeClaim":
                 step = _move_claim_step(settled.cached(_release), reason.blocker)
-            yield WAVE_DEADLOCK.finding(
+            finding = WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
                 evidence=[f"The release never finishes, because {wait}."],
                 place=_manifests(settled).locate_field(reason.blocker, ("spec", field) if field else ()),
                 next_step=step,
+                settings=[setting_of(reason.blocker, "spec", field)] if field else (),
             )
+            yield replace(finding, alternative="Deploy it last") if field else finding
 
 
 def _move_claim_step(release: Release, claim: WorkloadKey) -> str:
