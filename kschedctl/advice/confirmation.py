@@ -384,8 +384,10 @@ def _sized_for(steps: CandidateSteps, count: int) -> CandidateSteps | None:
         if sized_step is None:
             return None
         sized_steps.append(sized_step)
-    last_resort = steps[0].last_resort
-    return last_resort.with_condition(tuple(sized_steps)) if last_resort else tuple(sized_steps)
+    cuts = tuple(sized_steps)
+    if (last_resort := steps[0].last_resort) is None:
+        return cuts
+    return last_resort.with_condition(cuts) if last_resort.accepts(cuts) else None
 
 
 def _evicts_pods(fix: CandidateFix) -> bool:

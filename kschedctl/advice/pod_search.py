@@ -112,7 +112,8 @@ def _last_candidates(
 ) -> Iterator[CandidateSteps]:
     """Yield the cheapest few candidates of each last resort, with its condition."""
     for last_resort in last_resorts:
-        candidates = sorted(generator.of_kinds(last_resort.kinds), key=lambda steps: fix_cost(steps, costs))
+        accepted = filter(last_resort.accepts, generator.of_kinds(last_resort.kinds))
+        candidates = sorted(accepted, key=lambda steps: fix_cost(steps, costs))
         yield from map(last_resort.with_condition, candidates[:_MAX_CANDIDATES_PER_LAST_RESORT])
 
 
@@ -228,7 +229,7 @@ class PodSearch:
                 continue
             fix = self._test_and_confirm(steps, confirm)
             if fix is not None and fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
-                fix_by_idea[idea_key(steps)] = fix
+                fix_by_idea.setdefault(idea_key(fix.steps), fix)  # The test may have dropped an unneeded step.
         return list(fix_by_idea.values())
 
     def _test_and_confirm(self, steps: CandidateSteps, confirm: Confirm | None) -> CandidateFix | None:

@@ -14,7 +14,7 @@ from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.causes.steps.kinds import FixKind
 
 LARGER_NODES: Final = LastResort((FixKind.NEW_NODE,))
-SMALLER_REQUEST: Final = LastResort((FixKind.REQUEST,), "the pod can do with less")
+SMALLER_REQUEST: Final = LastResort((FixKind.REQUEST,), "the pod can do with less", min_kept_share=1 / 3)
 REQUEST_BELOW_LIMIT: Final = LastResort((FixKind.REQUEST,), "the pod usually needs less than its limit")
 WITHOUT_HOST_PORT: Final = LastResort((FixKind.HOST_PORT,), "clients do not need that port on the nodes")
 OTHER_ZONE: Final = LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")

@@ -37,14 +37,24 @@ def container(**fields):
     return {"name": "main", "image": "example.com/app:1", **fields}
 
 
+@pytest.mark.slow(keep=1)
 @commands
-@pytest.mark.parametrize(("replicas", "request_"), [(1, "3500m"), (2, "3"), (3, "1750m"), (4, "1500m")])
+@pytest.mark.parametrize(("replicas", "request_"), [(1, "3500m"), (2, "3"), (3, "1750m")])
 def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, replicas, request_):
     fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(replicas, 5000)]))
 
     assert written_values(fixes["request"]) == [request_]
 
 
+@pytest.mark.slow(keep=1)
+@commands
+def test_request_is_not_cut_to_less_than_a_third(command):
+    fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(4, 5000)]))
+
+    assert list(fixes) == ["new-node"]
+
+
+@pytest.mark.slow(keep=1)
 @commands
 def test_two_requests_are_lowered_together(command):
     resources = {"requests": {"cpu": "5", "memory": "20Gi"}}
@@ -54,6 +64,7 @@ def test_two_requests_are_lowered_together(command):
     assert written_values(fixes["request+request"])[0] == "2"
 
 
+@pytest.mark.slow(keep=1)
 @commands
 def test_request_that_defaults_to_a_limit_is_set(command):
     release = [web(2, containers=[container(resources={"limits": {"cpu": "16"}})])]
@@ -63,6 +74,7 @@ def test_request_that_defaults_to_a_limit_is_set(command):
     assert written_values(fixes["request"]) == [{"cpu": "2"}]
 
 
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("cpu", "agent_cpu", "node_cpu"), [(5000, 100, "8"), (7950, 100, "16"), (3950, 100, "8")])
 def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, agent_cpu, node_cpu):
@@ -76,6 +88,7 @@ def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, ag
     assert change["entry"]["add-node"]["count"] == (3 if node_cpu == "8" and cpu == 5000 else 2)
 
 
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(
     "workload", [web(1, 300_000), web(1, 20_000, nodeSelector={"node.kubernetes.io/instance-type": "small"})]
@@ -87,6 +100,7 @@ def test_no_larger_node_is_made_up_if_none_could_exist(command, workload):
     assert "new-node" not in passing_fixes(Case(command, [node], [workload]))
 
 
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[None], [9102]]), (90_000_000, [])])
 def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
@@ -110,6 +124,7 @@ def one_per_zone(replicas):
     return web(replicas, affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
 
 
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("nodes", "kind"), [("a1 a2 b1", "affinity-relax"), ("a1 b1", "affinity-drop")])
 def test_zonal_anti_affinity_is_weakened_as_little_as_works(command, nodes, kind):
@@ -137,6 +152,7 @@ def disk_in_zone(zone):
     return [m.storage_class(), claim, patched(m.zonal_volume(claim, zone), metadata={"name": "disk"})]
 
 
+@pytest.mark.slow(keep=1)
 @commands
 def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
     cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("a")]
@@ -145,6 +161,7 @@ def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
     assert list(passing_fixes(Case(command, cluster, release))) == ["selector-drop"]
 
 
+@pytest.mark.slow(keep=1)
 @commands
 def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("b")]

@@ -281,3 +281,15 @@ def test_file_can_copy_a_node_that_a_flag_of_explain_removes(ask):
     entries = [{"add-node": {"like": "a1", "count": 1, "first": True}}]
     command = "explain r.json -c c.json --remove-node a1"
     assert with_changes(ask, command, entries, c=NODES[:1], r=m.pod("web", m.pod_spec(100)))[0] == 0
+
+
+@pytest.mark.parametrize(("cpu", "code"), [(8, 0), ("5", 1), ("x", 2), (-1, 2)])
+def test_added_node_can_have_other_allocatable_amounts(in_tmp_path, cpu, code):
+    changes = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}
+    changes["changes"] = [{"add-node": {"like": "a1", "allocatable": {"cpu": cpu}}}]
+    release = [m.deployment("web", 1, m.pod_spec(6000))]
+
+    result = cli.ask("simulate --changes c.json", [m.node("a1")], release, c=changes, exit_codes=cli.ANY_VERDICT)
+
+    assert result.exit_code == code
+    assert ("allocatable.cpu" in result.stderr) == (code == 2)

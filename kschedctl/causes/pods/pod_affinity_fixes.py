@@ -52,13 +52,14 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
 
 
 def weaker_anti_affinity(pod: Pod, topology_key: str) -> Iterator[CandidateStep]:
-    """Yield the ways to let replicas share a domain of `topology_key`: allow one per node, or only prefer to part."""
+    """Yield the ways to let replicas share a domain of `topology_key`: allow one per node, or make it preferred."""
     rules = pod.spec.affinity.pod_anti_affinity if pod.spec.affinity else None
     for term_index, term in enumerate(rules.required if rules else ()):
         if term.topology_key == topology_key:
             patch = _topology_key_patch("podAntiAffinity", term_index, HOSTNAME)
             text = f"Set the anti-affinity's topologyKey to {HOSTNAME}"
-            yield CandidateStep(FixKind.AFFINITY_RELAX, text, (patch,), consequence="Each still gets its own node.")
+            note = "Each replica still gets its own node."
+            yield CandidateStep(FixKind.AFFINITY_RELAX, text, (patch,), consequence=note)
             patch = _preferred_patch(to_document(pod), "podAntiAffinity", term_index)
             yield CandidateStep(FixKind.AFFINITY_DROP, "Make the anti-affinity preferred", (patch,))
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
+from math import ceil
 from typing import Final
 
 from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
@@ -22,7 +23,6 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.units import format_total
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.node_edits import with_allocatable
 from kschedctl.whatif.changes.changes import AddNode
@@ -79,6 +79,12 @@ def _amount(amounts: Mapping[str, str | int | float], resource: str) -> int:
     return to_resource_units(resource, parse_quantity(amounts.get(resource, 0)))
 
 
+def _rounded_up(resource: str, amount: int) -> str:
+    """Format a node's size in whole cores or gibibytes, as instance types are described."""
+    unit = 1000 if resource == "cpu" else 2**30
+    return quantity_text(resource, ceil(amount / unit) * unit)
+
+
 def _larger_nodes_step(
     context: FixContext, source: Node, factors: Mapping[str, int], new_node_count: int
 ) -> CandidateStep:
@@ -88,7 +94,7 @@ def _larger_nodes_step(
         amount = _amount(source.status.allocatable, resource)
         allocatable[resource] = quantity_text(resource, factor * amount)
         capacity = max(amount, _amount(source.status.capacity, resource))
-        sizes.append(f"{format_total(resource, factor * capacity)} {resource}")
+        sizes.append(f"{_rounded_up(resource, factor * capacity)} {resource}")
     pool = node_pool(source)
     zone = source.metadata.labels.get(ZONE)
     location = f", in {zone_phrase(zone)}" if zone and pool and volume_topology(context) else ""

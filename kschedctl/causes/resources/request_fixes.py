@@ -146,6 +146,7 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
         consequence=f"That is {percent}% less than {amount_phrase(resource_name, old_amount)}, so check actual usage.",
         dedup_key=resource_name,
+        kept_share=max_request / request,
         risk=_risk_of_cut(context, resource_name, old_amount, new_amount),
     )
 

@@ -41,6 +41,7 @@ class CandidateStep(StepDescription, frozen=True):
         fits_on: The node on which the pod then fits, if the cause that proposes the candidate knows it.
         with_node_count: Returns the same candidate for another number of nodes, in case one is not enough.
         with_pod_count: Returns the same cut of a request, deep enough for that many pods to fit, or None.
+        kept_share: The fraction of a request that is left after a cut.
         last_resort: What makes a disruptive candidate acceptable, so that a deeper cut gets the same condition.
     """
 
@@ -55,6 +56,7 @@ class CandidateStep(StepDescription, frozen=True):
     fits_on: str = ""
     with_node_count: Callable[[int], CandidateStep] | None = None
     with_pod_count: Callable[[int], CandidateStep | None] | None = None
+    kept_share: float = 1.0
     last_resort: LastResort | None = None
 
     @classmethod
@@ -75,11 +77,17 @@ CandidateSteps = tuple[CandidateStep, ...]
 class LastResort(Struct, frozen=True):
     """Some `kinds` of fix to try if no other passes, and the `condition` on which they are right, if there is one.
 
-    Only the user can check such a condition, for example that "the pod can do with less".
+    Only the user can check such a condition, for example that "the pod can do with less". A cut that leaves less than
+    `min_kept_share` of a request is not plausible even then.
     """
 
     kinds: tuple[FixKind, ...]
     condition: str = ""
+    min_kept_share: float = 0.0
+
+    def accepts(self, steps: CandidateSteps) -> bool:
+        """Return whether no step cuts a request too deeply."""
+        return all(step.kept_share >= self.min_kept_share for step in steps)
 
     def with_condition(self, steps: CandidateSteps) -> CandidateSteps:
         """Return candidates worded as "If CONDITION, ...". They count as a trade-off, so reports may show them."""
