@@ -6,7 +6,7 @@ import json
 import re
 import shlex
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Any, Final
 
 from kschedctl.admission.limit_wording import limit_wording
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
@@ -41,16 +41,20 @@ def refusal_wording(
     return Wording("the API server rejects its pods", quotation("It says", _REQUEST_PREFIX.sub("", message)))
 
 
-def priority_quota_wording(class_name: str, namespace: str, evidence: tuple[str, ...] = ()) -> Wording:
-    """Word the lack of a quota for a PriorityClass. `kubectl create quota` cannot select a single class."""
+def priority_quota(class_name: str) -> dict[str, Any]:
+    """Return the manifest of a generous ResourceQuota for the pods of one PriorityClass."""
     scope = {"scopeName": "PriorityClass", "operator": "In", "values": [class_name]}
-    quota = {
+    return {
         "apiVersion": "v1",
         "kind": "ResourceQuota",
         "metadata": {"name": class_name},
         "spec": {"hard": {"pods": "1000"}, "scopeSelector": {"matchExpressions": [scope]}},
     }
-    manifest = shlex.quote(json.dumps(quota, separators=(",", ":")))
+
+
+def priority_quota_wording(class_name: str, namespace: str, evidence: tuple[str, ...] = ()) -> Wording:
+    """Word the lack of a quota for a PriorityClass. `kubectl create quota` cannot select a single class."""
+    manifest = shlex.quote(json.dumps(priority_quota(class_name), separators=(",", ":")))
     return Wording(
         f"its namespace lacks the ResourceQuota that PriorityClass {class_name} needs",
         evidence,

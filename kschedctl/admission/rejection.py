@@ -51,6 +51,8 @@ class FieldProblem(Struct, frozen=True):
     """The resource whose request conflicts with its limit, if that is the error."""
     breach: LimitBreach | None = None
     """The facts behind `origin`, if a LimitRange causes the error."""
+    correction: str = ""
+    """The edit that the message implies, as an instruction such as `Set restartPolicy to OnFailure or Never`."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message

@@ -5,7 +5,7 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, annotated, gate, labeled, patched, web
+from tests.support.cases import Case, annotated, gate, job, labeled, patched, web
 from tests.support.check_clusters import app, running
 from tests.support.failed_launches import make_unreachable
 
@@ -262,3 +262,30 @@ def test_only_node_is_drained_past_its_pdbs():
 
     assert report["passesWith"]["addedFlags"] == ["--disable-eviction"]
     assert report["passesWith"]["leavesPodsPending"]
+
+
+@pytest.mark.parametrize(("cpu", "values"), [(100, [[False]]), (900_000, [])])
+def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, values):
+    release = [annotated(job(cpu=cpu, suspend=True), {"argocd.argoproj.io/sync-wave": "-1"}), web()]
+
+    fixes, _ = fixes_and_screen(Case("simulate", [m.node("a1")], release))
+
+    assert [written_values(fix) for fix in fixes if fix["kinds"] == ["setting"]] == values
+
+
+@pytest.mark.parametrize(
+    ("manifest", "step"),
+    [
+        (job(pod={"restartPolicy": "Always"}), "Set restartPolicy to OnFailure or Never"),
+        (web(dnsPolicy="Cluster"), "Set dnsPolicy to ClusterFirstWithHostNet, ClusterFirst, Default or None"),
+        (web(activeDeadlineSeconds=60), "Remove activeDeadlineSeconds"),
+        (
+            patched(web(), spec={"minReadySeconds": 700}),
+            "Make spec.progressDeadlineSeconds greater than minReadySeconds",
+        ),
+    ],
+)
+def test_invalid_field_gets_the_edit_that_its_error_implies(manifest, step):
+    report = Case("gate", [m.node("a1")], [manifest]).report()
+
+    assert report["blocked"][0]["cause"]["nextStep"] == step

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects import field_errors
+from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
 
 Problems = Iterator[FieldProblem]
+
+_MAX_CHOICES: Final = 5
+_FORBIDS_WHOLE_FIELD: Final = re.compile(r"(cannot|may not|may only) be (set|specified)|not (allowed|Supported)")
+"""The API server also calls a wrong value or a wrong combination of fields forbidden."""
+_STATES_BOUND: Final = re.compile(r"must be ((?:greater|less|no more|between) .*)")
 
 
 class Field(Struct):
@@ -106,13 +113,26 @@ class Field(Struct):
         except QuantityError:
             return ZERO
 
-    def required(self, error_detail: str = "") -> FieldProblem:
-        """Return a `Required value` error."""
-        return FieldProblem(self.path, field_errors.required_value(error_detail))
+    @property
+    def _short_path(self) -> str:
+        """The path without the way to the pod template, as in `containers[0].name`."""
+        return self.path.rpartition("template.spec.")[2]
+
+    def _instruction_to_choose(self, choices: Sequence[str]) -> str:
+        if len(choices) > _MAX_CHOICES:
+            return f"Set {self._short_path} to one of the supported values"
+        values = [choice or '""' for choice in choices]
+        return f"Set {self._short_path} to {join_with_or(values)}" if values else f"Set {self._short_path}"
+
+    def required(self, error_detail: str = "", choices: Sequence[str] = ()) -> FieldProblem:
+        """Return a `Required value` error. `choices` are the valid values, if `error_detail` lists them."""
+        message = field_errors.required_value(error_detail)
+        return FieldProblem(self.path, message, correction=self._instruction_to_choose(choices))
 
     def forbidden(self, error_detail: str) -> FieldProblem:
         """Return a `Forbidden` error."""
-        return FieldProblem(self.path, field_errors.forbidden(error_detail))
+        correction = f"Remove {self._short_path}" if _FORBIDS_WHOLE_FIELD.search(error_detail) else ""
+        return FieldProblem(self.path, field_errors.forbidden(error_detail), correction=correction)
 
     def invalid(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error."""
@@ -120,7 +140,9 @@ class Field(Struct):
 
     def invalid_value(self, bad_value: object, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error that prints `bad_value` instead of the field's value."""
-        return FieldProblem(self.path, field_errors.invalid_value(bad_value, error_detail))
+        bound = _STATES_BOUND.fullmatch(error_detail)
+        correction = f"Make {self._short_path} {bound[1]}" if bound else ""
+        return FieldProblem(self.path, field_errors.invalid_value(bad_value, error_detail), correction=correction)
 
     def invalid_pointer(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
@@ -133,7 +155,8 @@ class Field(Struct):
 
     def unsupported(self, supported_values: Sequence[str]) -> FieldProblem:
         """Return an `Unsupported value` error."""
-        return FieldProblem(self.path, field_errors.unsupported_value(self.text, supported_values))
+        message = field_errors.unsupported_value(self.text, supported_values)
+        return FieldProblem(self.path, message, correction=self._instruction_to_choose(supported_values))
 
     def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""

@@ -47,7 +47,7 @@ def validate_job_spec(spec: Field, gates: AdmissionGates) -> Problems:
     yield from validate_enum(spec["podReplacementPolicy"], replacement_policies)
     restart_policy = spec["template"]["spec"]["restartPolicy"]
     if restart_policy.text in ("", "Always"):
-        yield restart_policy.required('valid values: "OnFailure", "Never"')
+        yield restart_policy.required('valid values: "OnFailure", "Never"', ("OnFailure", "Never"))
     elif has_failure_policy and restart_policy.text == "OnFailure":
         yield restart_policy.invalid('only "Never" is supported when podFailurePolicy is specified')
 
@@ -161,4 +161,4 @@ def _validate_choice(field: Field, choices: tuple[str, ...]) -> Problems:
     if field.text:
         yield from validate_enum(field, choices)
     else:
-        yield field.required(f"valid values: [{' '.join(map(quote, choices))}]")
+        yield field.required(f"valid values: [{' '.join(map(quote, choices))}]", choices)

@@ -258,7 +258,8 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
 def _validate_disruption_budget(manifest: _Manifest) -> Problems:
     spec = manifest.spec
     if spec["minAvailable"].is_set and spec["maxUnavailable"].is_set:
-        yield spec.invalid("minAvailable and maxUnavailable cannot be both set")
+        problem = spec.invalid("minAvailable and maxUnavailable cannot be both set")
+        yield replace(problem, correction="Remove either minAvailable or maxUnavailable")
     yield from _validate_percentages(spec, "minAvailable", "maxUnavailable")
     yield from validate_enum(spec["unhealthyPodEvictionPolicy"], ("AlwaysAllow", "IfHealthyBudget"))
 

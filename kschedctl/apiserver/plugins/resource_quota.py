@@ -102,7 +102,7 @@ class ResourceQuotaAdmission(AdmissionPlugin):
                     message,
                     rule="priority-needs-quota",
                     required=class_name,
-                    settings=(Setting(path="/spec/priorityClassName"),),
+                    settings=(Setting(path="/spec/priorityClassName", value=class_name),),
                     is_certain=has_own_quota and not is_in_use,
                 )
 

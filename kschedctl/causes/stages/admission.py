@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.admission.refusal_wording import refusal_wording
+from kschedctl.admission.refusal_wording import priority_quota, refusal_wording
 from kschedctl.admission.rejection import RequiredValues
 from kschedctl.causes.base import named
 from kschedctl.causes.stages.base import StageCause
@@ -85,6 +85,18 @@ class QuotaRequired(AdmissionDenied, frozen=True, kw_only=True):
         "the namespace whose scopeSelector selects it, or use another PriorityClass"
     )
     field: str = "spec.priorityClassName"
+
+    def candidates(self) -> Iterator[CandidateStep]:
+        """Create the ResourceQuota, if the rejection names the PriorityClass."""
+        for class_name in filter(None, (setting.value for setting in self.reason.settings[:1])):
+            manifest = priority_quota(class_name)
+            manifest["metadata"]["namespace"] = self.workload.namespace
+            yield CandidateStep(
+                FixKind.QUOTA,
+                f"Create a ResourceQuota for PriorityClass {class_name} in namespace {self.workload.namespace}",
+                explicit_changes=(AddObject(manifest),),
+                consequence="Any pod there can then use that class. Otherwise, use another PriorityClass.",
+            )
 
 
 class OutsideLimitRange(AdmissionDenied, frozen=True, kw_only=True):

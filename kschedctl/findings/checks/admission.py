@@ -341,7 +341,9 @@ def _next_step(
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
     if is_proven and is_disruption and check is not APPLY_REJECTED:
         return REFUSED_REQUEST
-    return hint if first.stage or first.violations[0].path else ""
+    if not (first.stage or first.violations[0].path):
+        return ""
+    return hint or first.violations[0].correction
 
 
 def _pod_field_path(workload: WorkloadKey, settings: Iterable[Setting]) -> FieldPath:
