@@ -23,7 +23,7 @@ from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL, is_well
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.units import format_distinct_amounts, format_quantity, format_resource_amount
-from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.objects.well_known import ARCH, HOSTNAME, OS, ZONE
 
 _STEP_ORDER: Final = list(ClaimStep)
 _INSTANCE_TYPES_HINT: Final = "pass a full list with --instance-types"
@@ -139,7 +139,10 @@ class PoolDiagnosis:
             )
             if not (suits_otherwise and is_well_known(key)) or key == NODE_POOL:
                 return reason
-            return self._with_remedy(reason, f"{key} {_values_text(required_values)}")
+            demand = f"{key} {_values_text(required_values)}"
+            if key in (ARCH, OS):  # The pool's other pods would get such nodes too, where their images may not run.
+                return replace(reason, remedy=f"Add a NodePool for {demand}, with a taint that this pod tolerates")
+            return self._with_remedy(reason, demand)
         if allowed_values is not None or is_well_known(key):
             return self._new_reason(f"{message}, which conflicts with the pod's node selection")
         # Another provider may set labels of its own.
