@@ -216,7 +216,7 @@ class _TypoFinder(Struct, frozen=True):
             return  # One existing value is enough for the rule to match.
         corrected = closest_value(value, known_values)
         if corrected:
-            text = f"Change {_section(path)} {key} from {value} to {corrected}"
+            text = f"Change the value for {key} in {_section(path)} from {value} to {corrected}"
             yield self._correction(text, path, value, corrected)
         elif known_values and key != HOSTNAME and self.owner.kind == "StorageClass" and path[-1] == 0:
             # No node can use this StorageClass, so the whole list is replaced, once, with the nodes' values.

@@ -31,7 +31,7 @@ from kschedctl.causes.filter_wording import (
     wording_of,
 )
 from kschedctl.causes.last_resorts import OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
-from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command, listed
+from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, PodObstacle, only_rejected_by, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
@@ -368,7 +368,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if origin.bound_claim and origin.is_on_one_host:
             return f"{origin.demand}, which no other node can reach"
         matching_reserved_nodes = self.origins.bystanders.difference(reason.nodes)
-        no_node = f"no node {USABLE}" if matching_reserved_nodes else "no node"
+        no_node = "none of its usable nodes" if matching_reserved_nodes else "no node"
         verb = "can reach" if origin.bound_claim else "matches"
         return f"{origin.demand}, which {no_node} {verb}"
 

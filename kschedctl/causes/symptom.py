@@ -76,6 +76,7 @@ def _build_rejection(
         # If another object, such as a LimitRange, sets a request that fits no node, then that object is at fault.
         names_fault=origin.owner is not None and reason.too_large,
         fix_order=_fix_order(reason, origin, surroundings),
+        rules_out=frozenset({FixKind.NODE_REPAIR} if _is_shared_fault(surroundings) else ()),
         after_hint=origins.after_template_change if _hint_changes_template(reason, origin) else "",
         reasons=reasons,
         narrowing=narrowing,
@@ -91,10 +92,12 @@ def _fix_order(reason: ReasonGroup, origin: Origin, surroundings: Sequence[Remar
     if is_inherited_request and not any(remark.candidates for remark in surroundings):
         # More capacity would pay for a request that the workload never asked for.
         return FixOrder.HINT_THEN_TESTED
-    if any(remark.code == "SharedFault" and remark.reason for remark in surroundings):
-        # Repairing one node would leave the fault that all of the nodes share.
-        return FixOrder.HINT_THEN_TESTED
-    return FixOrder.TESTED_THEN_HINT
+    return FixOrder.HINT_THEN_TESTED if _is_shared_fault(surroundings) else FixOrder.TESTED_THEN_HINT
+
+
+def _is_shared_fault(surroundings: Sequence[Remark]) -> bool:
+    """Return whether all nodes have one known fault, which the repair of a single node would leave in place."""
+    return any(remark.code == "SharedFault" and remark.reason for remark in surroundings)
 
 
 def _specialize(cause: FilterRejection) -> FilterRejection:

@@ -165,7 +165,10 @@ def _limit_range(refusal: Refusal) -> Wording:
         )
     subjects_by_rule = group_pairs((replace(breach, subject=""), breach.subject) for breach in breaches)
     evidence = [_breach_sentence(subjects, breach) for breach, subjects in subjects_by_rule.items()]
-    return Wording(f"in {titles_of(refusal.subjects)}, {detail.reason}", (*evidence, refusal.quoted), detail.advice)
+    reason = f"in {titles_of(refusal.subjects)}, {detail.reason}"
+    # The headline has the amounts of the first rule, so its error would say them once more.
+    asides = (refusal.quoted,) if len(subjects_by_rule) == 1 else ()
+    return Wording(reason, (*evidence, refusal.quoted), detail.advice, asides=asides)
 
 
 def _breach_sentence(subjects: Sequence[str], breach: LimitBreach) -> str:

@@ -153,8 +153,8 @@ def test_preemption_works_in_namespace_with_resource_quota(run, effects):
 @pytest.mark.parametrize(
     ("limits", "why"),
     [
-        pytest.param({"max": {"cpu": "500m"}}, "maximum cpu usage per Container is 500m, but limit is 1", id="max"),
-        pytest.param({"min": {"cpu": "2"}}, "minimum cpu usage per Container is 2, but request is 1", id="min"),
+        pytest.param({"max": {"cpu": "500m"}}, "1, but LimitRange default/limits allows at most 500m", id="max"),
+        pytest.param({"min": {"cpu": "2"}}, "1, but LimitRange default/limits requires at least 2", id="min"),
     ],
 )
 def test_limit_range_violation_is_reported(run, tmp_path, verb, limits, why):

@@ -94,8 +94,8 @@ def test_step_for_another_cause_says_so():
 
     text = cli.ask("explain -n shop", [m.node("a1"), *app("web", "a1", "", "", cpu=3000), *lost]).text
 
-    assert "separate problem of shop/api" in text
-    assert "separate problem of shop/web" not in text
+    (step_for_other_cause,) = text.split("For a separate problem")[1:]
+    assert "in shop/api" in step_for_other_cause
 
 
 @pytest.mark.parametrize("has_other_blocker", [True, False])

@@ -38,7 +38,7 @@ def test_simulate_drain_warns_that_the_pdb_would_block_it(ask):
     result = cli.run("simulate", "--drain", "a", "-c", "c.json")
     assert not result.passed
     assert result.stdout.startswith("✗ PodDisruptionBudget default/web would block this drain")
-    assert "cannot apply maxUnavailable 1" in " ".join(result.stdout.split())
+    assert "cannot count its pods to apply maxUnavailable 1" in result.text
 
 
 def test_pdb_that_also_selects_finished_job_pods_gets_a_narrower_selector(ask):

@@ -202,7 +202,11 @@ class _MismatchWording:
         if name == "count" and (lost := self._lost_devices(has.object.name)):
             return f'Check device "{lost[0]}" and its driver, because a claim has it but {holder} no longer lists it'
         if name == "count" and isinstance(devices := self._value(has), list | tuple) and devices:
-            return f"Lower the {field} to at most {len(devices)}, or add a node with more devices"
+            return f"Add a node with more such devices, unless the {field} is too high"
+        if name == "count":
+            return f"Repair the driver that publishes {holder}, unless that device is really of another kind"
+        if has.object.kind == "Node":
+            return f"Check that the driver which publishes {title(needs.object)} runs, and has its node's right name"
         if has.path.endswith("/devices") and not self._value(has):
             return f"Repair the driver that publishes {holder}, which lists no devices"
         return f"Correct the {field}. If it is right, repair the driver that publishes {holder}"
@@ -315,7 +319,8 @@ class _MismatchWording:
 
     def _resource_text(self, has: Setting, holder: str) -> str:
         """Word a resource that a node offers under a similar name, or no longer offers. Otherwise, say nothing."""
-        if self._mismatch.amount:  # The node has some of the resource, and the filter reports that shortage well.
+        # The filter words it well if the node has some of the resource, or is at its pod limit.
+        if self._mismatch.amount or self._mismatch.key == "pods":
             return ""
         resource = self._mismatch.key
         allocatable = self._value(Setting(object=has.object, path="/status/allocatable")) or {}

@@ -135,9 +135,10 @@ def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[
     if pod.spec.affinity and pod.spec.affinity.node_affinity:
         required = pod.spec.affinity.node_affinity.required
         terms = terms_text(required, cause.key) or terms_text(required)
+        hint = "" if terms else "Add matchExpressions to that term, or remove the required node affinity"
         yield Origin(
             f"node affinity {terms}".strip(),
-            hint=_PINNED_HINT if cause.key == HOSTNAME else "",
+            hint=_PINNED_HINT if cause.key == HOSTNAME else hint,
             demand=f"its node affinity asks for {terms}" if terms else "its node affinity has an empty term",
             scope=f"{'in' if cause.key == ZONE else 'with'} {terms}" if terms else "",
         )

@@ -234,6 +234,12 @@ def _obstacle_text(reason: ReasonGroup, attempt: FailedAttempt) -> str:
         return f"which is {'being drained' if attempt.is_departing(reason.nodes[0]) else 'cordoned'}"
     if code == CauseCode.VOLUME_TOPOLOGY:
         return "where it cannot reach its volume"
+    if code in (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY):
+        return "where pod anti-affinity keeps it out"
+    if code == CauseCode.HOST_PORT:
+        return f"where host port {key} is taken"
+    if code == CauseCode.TOO_MANY_PODS:
+        return "where the pod limit is reached"
     if requirement := attempt.origins.by_cause.get(reason.cause, Origin()).requirement:
         return f"which {requirement} rules out"
     return f"where {reason.plugin} rejects it"

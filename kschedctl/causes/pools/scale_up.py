@@ -217,7 +217,7 @@ def _with_larger_types(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "UnknownTypes",
         f"Karpenter may launch a larger node in NodePool {pools[0]}, "
         "but the input shows only the instance types that are in use",
-        "Run this again with --autoscale, and pass your cloud's list of instance types with --instance-types",
+        "Pass your cloud's list of instance types with --instance-types, together with --autoscale",
     )
     return cause.with_remarks(remark)
 

@@ -34,12 +34,11 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     outcome = "would wait forever to evict" if blocking.waits_forever else "cannot evict"
     evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
-    return Wording(
-        f"PDB {pdb.name} allows no eviction, because {_blocking_reason(pdb)}", tuple(evidence), advice, tuple(commands)
-    )
+    reason = f"PDB {pdb.name} allows no eviction, because {no_eviction_clause(pdb)}"
+    return Wording(reason, tuple(evidence), advice, tuple(commands))
 
 
-def _blocking_reason(pdb: PdbState) -> str:
+def no_eviction_clause(pdb: PdbState) -> str:
     """Return the clause that completes "PDB shop/web allows no eviction, because ..."."""
     spec = pdb.source.spec
     if spec.max_unavailable is None and spec.min_available is None:

@@ -48,6 +48,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     Attributes:
         totals: The limits that are too low, with what all the blocked pods request.
         background: Sentences on why the pods need more than the quota was sized for.
+        side_issues: The sentences of `background` that the default view leaves out, since they change nothing.
         too_large: The resource of which no node has enough for one pod, so that no quota helps.
         states_growth: Whether `background` gives the earlier number of replicas.
         own_limit: The advice to replace a LimitRange default, if that makes a higher quota unnecessary.
@@ -58,6 +59,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     field: str = "spec.hard"
     totals: tuple[QuotaShortage, ...] = ()
     background: tuple[str, ...] = ()
+    side_issues: tuple[str, ...] = ()
     too_large: str = ""
     states_growth: bool = False
     own_limit: Wording | None = None
@@ -74,25 +76,35 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             text = "each new template needs a ReplicaSet, and the old ones that revisionHistoryLimit keeps count too"
             demand = [Remark("Revision", text)]
         background = [as_sentence(remark.text) for remark in demand]
+        # If the quota is already overdrawn, or is less than one pod needs, it hardly matters what else is charged.
+        is_overdrawn = any(limit.used > limit.hard for limit in shortages[:1])
+        holds_no_pod = any(limit.requested > limit.hard for limit in shortages[:1])
+        surge = [as_sentence(remark.text) for remark in demand if remark.code == "Surge"]
+        side_issues = surge if is_overdrawn or holds_no_pod else []
         too_large = ""
         if entry.pod is not None:
             ranges = cluster.session.cluster.objects.all(LimitRange).values()
             own_ranges = [limit_range for limit_range in ranges if limit_range.namespace == self.workload.namespace]
             if defaults := defaults_text([total.name for total in totals], entry.pod.spec, own_ranges):
                 background.insert(0, f"{defaults}.")
+                side_issues += background[:1] if is_overdrawn else ()
             if excess := next(excess_requests(entry.pod.spec, cluster.session), None):
                 too_large, allocatable = excess
-                background = [
-                    "The pod is also too large for every node.",
-                    f"The largest has {allocatable} {too_large}.",
-                ]
+                background = [f"The pod is also too large for every node: the largest has {allocatable} {too_large}."]
             if totals and entry.pod.spec.runtime_class_name:
                 admitted = cluster.session.admit(entry.pod)
                 spec = entry.pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
-                background += overhead_evidence(totals[0].name, spec)
+                overhead = overhead_evidence(totals[0].name, spec)
+                background += overhead
+                side_issues += overhead if is_overdrawn or too_large else ()
         states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
         cause = replace(
-            cause, totals=totals, background=tuple(background), too_large=too_large, states_growth=states_growth
+            cause,
+            totals=totals,
+            background=tuple(background),
+            side_issues=tuple(side_issues),
+            too_large=too_large,
+            states_growth=states_growth,
         )
         return cause if too_large else cause._with_remaining_pods(entry, cluster)
 
@@ -190,7 +202,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             quota_shortage_text(self._quota_title, headline_limit),
             (*self.background, *asides, *other_limits),
             advice,
-            asides=tuple(asides),
+            asides=(*asides, *self.side_issues),
         )
 
     def stated_changes(self) -> list[str]:

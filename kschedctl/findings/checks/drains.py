@@ -14,7 +14,6 @@ from kschedctl.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
@@ -103,15 +102,15 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     api_state = settled_cluster.result.api_state
     bypassed = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
     if pdbs := [pdb for pdb in bypassed if api_state.bypassed_pdbs[pdb.name] or not pdb.disruptions_allowed]:
+        from kschedctl.causes.stages.pdb_wording import no_eviction_clause  # only a blocked drain needs it
+
         is_exhausted = len(pdbs) == 1 and not pdbs[0].disruptions_allowed
         evicted_pods = (pod for pod in settled_cluster.result.tasks if pod.running_on)
+        message = f"PodDisruptionBudget {listed(sorted(pdb.name for pdb in pdbs))} would block this drain"
         yield DRAIN_BLOCKED_BY_PDB.finding(
-            f"PodDisruptionBudget {listed(sorted(pdb.name for pdb in pdbs))} would block this drain",
+            f"{message}, because {no_eviction_clause(pdbs[0])}" if is_exhausted else message,
             sorted(workload_key(pdb.source) for pdb in pdbs),
-            evidence=[
-                _exhaustion(pdbs[0].blocking_reason()) if is_exhausted else "",
-                "kubectl drain would not finish. This result shows what happens if the pods are evicted anyway.",
-            ],
+            evidence=["kubectl drain would not finish. This result assumes that the pods are evicted anyway."],
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
             blocks=dict.fromkeys(
                 drained_pod.workload
@@ -217,8 +216,3 @@ def waiting_replicas(workloads: Set[WorkloadKey]) -> Iterator[Finding]:
     if names := titles_of(sorted(workloads)):
         message = f"a replica of {names} cannot move, and stays pending until its node is back"
         yield REPLICA_WAITS_FOR_NODE.finding(message, sorted(workloads))
-
-
-def _exhaustion(reason: str) -> str:
-    """Make a sentence of why a PDB allows no eviction, which may be only a count of pods."""
-    return as_sentence(f"it has {reason}" if reason[:1].isdecimal() else reason)

@@ -282,8 +282,8 @@ def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
         return as_sentence(_change_text(label, setting))
     is_release = setting.source in BEFORE_RELEASE
     if setting.source == WITNESSES:
-        earlier = f'was "{setting.before}"' if setting.before else "was not set"
-        return f"When the running pods were scheduled, {label} {earlier}."
+        earlier = f'used to be "{setting.before}"' if setting.before else "is new"
+        return f"Running pods show that the {label.removeprefix('the ')} {earlier}."
     if is_release and not setting.before:
         return f"The new version adds the setting {label}."
     if is_release and setting.value == "":

@@ -13,7 +13,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
@@ -127,11 +127,15 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep
     for change, action in zip(fix.steps, step.actions, strict=True):
         changed = _changed_objects(change, fix)
         if len(changed) == 1 and changed <= others:
-            (workload,) = changed
-            instruction = f"For the separate problem of {short_name(workload)}, {lower_first(action.instruction)}"
-            action = replace(action, instruction=instruction)
+            action = replace(action, instruction=f"For a separate problem, {lower_first(action.instruction)}")
+        elif change.kind == "new-node" and actions and _stops_before_scheduling(cause):
+            action = replace(action, instruction=f"So that all pods then fit, {lower_first(action.instruction)}")
         actions.append(action)
     return replace(step, actions=actions)
+
+
+def _stops_before_scheduling(cause: StatedCause) -> bool:
+    return bool(cause.entries) and all(entry.stage in ("create", "hold") for entry in cause.entries)
 
 
 def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
@@ -155,7 +159,12 @@ def _spares_running_work(fix: FixReport, cause: StatedCause) -> bool:
 
 
 def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
-    """Put the step for the headline's cause first, if all are edits or each changes one of the blocked workloads."""
+    """Put the step for the headline's cause first, if the order of the steps is free.
+
+    That is so for new nodes, and if all steps are edits or each changes one of the blocked workloads.
+    """
+    if _stops_before_scheduling(cause) and fix.steps[:1] and fix.steps[0].kind == "new-node":
+        return replace(fix, steps=[*fix.steps[1:], fix.steps[0]])
     changed = [change.object for change in fix.changes]
     if all(step.edits and not step.further_commands for step in fix.steps):
         changed = [step.edits[0].object for step in fix.steps]
