@@ -145,6 +145,49 @@ def test_too_few_domains(cluster):
     expect_rollout(cluster, replicas=2)
 
 
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_request_of_several_replicas(cluster, kind):
+    cluster.add_nodes("a2", cpu=3000)
+    cluster.apply(web(m.pod_spec(5000), kind, replicas=2))
+    paste(cluster)
+    expect_rollout(cluster, kind, replicas=2)
+
+
+def test_request_that_defaults_to_the_limit(cluster):
+    container = {"name": "main", "image": "app", "resources": {"limits": {"cpu": "8"}}}
+    cluster.apply(web({"containers": [container]}, replicas=2))
+    paste(cluster)
+    expect_rollout(cluster, replicas=2)
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
+def test_host_port_of_a_daemon_set(cluster, kind):
+    spec = m.pod_spec(100)
+    spec["containers"][0]["ports"] = [{"containerPort": 9100, "hostPort": 9100}]
+    cluster.apply(m.workload("DaemonSet", "agent", spec))
+    cluster.apply(web(spec, kind))
+    paste(cluster)
+    expect_rollout(cluster, kind, agent=Pods(running=1))
+
+
+def test_anti_affinity_with_too_few_zones(cluster):
+    cluster.add_nodes("a2", "a3", "b1")
+    term = {"labelSelector": m.selector("web"), "topologyKey": m.ZONE}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    cluster.apply(web(m.pod_spec(500, affinity=affinity), replicas=3))
+    paste(cluster)
+    expect_rollout(cluster, replicas=3)
+
+
+def test_wrong_unit_under_a_quota(cluster):
+    cluster.apply(m.quota({"requests.cpu": "1500m"}))
+    cluster.apply(web(m.pod_spec(600), replicas=2))
+    cluster.apply(web(m.pod_spec(600_000, image="app:2"), replicas=2))
+    wait_for_refusal(cluster)
+    paste(cluster)
+    expect_rollout(cluster, replicas=2)
+
+
 LIMITS = {"limits": [{"type": "Container", "min": {"cpu": "600m"}}]}
 REFUSALS = {
     "quota": (m.quota({"pods": "1", "requests.cpu": "500m"}), GENERAL),
