@@ -228,8 +228,11 @@ class PodSearch:
             if len(fix_by_idea) == _MAX_LAST_RESORTS or idea_key(steps) in fix_by_idea:
                 continue
             fix = self._test_and_confirm(steps, confirm)
-            if fix is not None and fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
-                fix_by_idea.setdefault(idea_key(fix.steps), fix)  # The test may have dropped an unneeded step.
+            # The test drops unneeded steps, possibly the one that states the condition.
+            if fix is None or not fix.steps[0].is_last_resort:
+                continue
+            if fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
+                fix_by_idea.setdefault(idea_key(fix.steps), fix)
         return list(fix_by_idea.values())
 
     def _test_and_confirm(self, steps: CandidateSteps, confirm: Confirm | None) -> CandidateFix | None:

@@ -6,6 +6,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, patched, web
 from tests.support.check_clusters import running
+from tests.support.failed_launches import make_unreachable
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 commands = pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
@@ -167,5 +168,15 @@ def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("b")]
 
     fixes = passing_fixes(Case(command, cluster, [web(1, 20_000, volumes=s.with_pvc("data")["volumes"])]))
+
+    assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
+
+
+def test_larger_node_is_not_added_in_a_zone_that_is_down():
+    dead_nodes = [s.node("a1"), s.node("a2")]
+    for node in dead_nodes:
+        make_unreachable(node)
+
+    fixes = passing_fixes(Case("simulate", [*dead_nodes, s.node("b1", zone="b")], [web(1, 20_000)]))
 
     assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"

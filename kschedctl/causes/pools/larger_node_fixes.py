@@ -12,6 +12,7 @@ from math import ceil
 from typing import Final
 
 from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
+from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
 from kschedctl.causes.pools.new_node_fixes import new_node_objects, nodes_to_copy, volume_topology, zone_phrase
 from kschedctl.causes.resources.request_fixes import quantity_text
 from kschedctl.causes.steps.candidate import CandidateStep
@@ -38,7 +39,12 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
     selection = str((context.spec.node_selector, context.spec.affinity))
     if is_daemon_set_pod(context.record.pod) or any(word in selection for word in _SIZE_LABEL_WORDS):
         return  # The pod is tied to one node, or to a size.
-    nodes = {node.name: node for node in nodes_to_copy(context) if node.name not in closed_nodes}
+    lost_zones = zones_without_new_nodes(context.session)
+    nodes = {
+        node.name: node
+        for node in nodes_to_copy(context)
+        if node.name not in closed_nodes and node.metadata.labels.get(ZONE) not in lost_zones
+    }
     factors_by_node = {name: factors for name, node in nodes.items() if (factors := _size_factors(context, node))}
     if not factors_by_node:
         return
