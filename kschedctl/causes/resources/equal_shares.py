@@ -26,11 +26,11 @@ def equal_shares(
 
     def share_of_request(row: int, pods_on_node: int) -> float:
         """Return the smallest fraction of its short requests that a pod gets, or 0 if it lacks anything else."""
-        fractions = {name: free[name][row] / (pods_on_node * amount) for name, amount in requests.items()}
+        fractions = {name: int(free[name][row]) / (pods_on_node * amount) for name, amount in requests.items()}
         lacks_other_resource = any(fractions[name] < 1 for name in requests if name not in short_resources)
         if lacks_other_resource or pods_on_node > pod_slots[row]:
             return 0
-        return float(min(fractions[name] for name in short_resources))
+        return min(fractions[name] for name in short_resources)
 
     # Each pod in turn goes to the node where it gets the largest share. The heap yields its smallest entry first.
     next_places = [(-share_of_request(row, 1), row) for row in node_rows.tolist()]
