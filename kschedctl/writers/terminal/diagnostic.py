@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from math import ceil
@@ -137,12 +138,17 @@ def passage_lines(passage: Iterable[Paragraph], width: int) -> Iterator[Text]:
         yield first_line
         yield from later_lines
         for edit in paragraph.edits:
-            yield _line(_INDENT + safe_text(edit.location), "dim")
+            yield from (_line(_INDENT + line, "dim") for line in _location_lines(edit.location, width - len(_INDENT)))
             yield from (
                 _line(_INDENT + safe_text(line), _EDIT_STYLES[line[0]]) for line in paragraphs.edit_lines(edit)
             )
         commands = (shell_lines(safe_text(command), width - len(_INDENT)) for command in paragraph.commands)
         yield from (_line(_INDENT + line, "cyan") for line in chain.from_iterable(commands))
+
+
+def _location_lines(location: str, width: int) -> list[str]:
+    """Wrap between words only, so that a terminal or an editor can still open `file:line`."""
+    return textwrap.wrap(safe_text(location), max(width, 1), break_long_words=False, break_on_hyphens=False)
 
 
 def _line(text: str, style: str = "") -> Text:
