@@ -12,7 +12,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
@@ -123,7 +123,7 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep
     if len(fix.steps) < 2 or not cause.entries:
         return step
     others = {entry.workload for entry in answer.blocked} - cause.workloads
-    actions = []
+    actions: list[StepAction] = []
     for change, action in zip(fix.steps, step.actions, strict=True):
         changed = _changed_objects(change, fix)
         if len(changed) == 1 and changed <= others:
