@@ -42,7 +42,7 @@ CASES = {
     "passes": (Case("simulate", [CORDONED], [web()]), Case("simulate", [DISK_FULL], [web()])),
     "assumed": (Case("explain", [DISK_FULL], [web()]), Case("explain", [CORDONED], [web()])),
     "one-pod": (Case("explain", [CORDONED], [web(0)]), Case("explain", [CORDONED], [web(1)])),
-    "partial": (with_second(9000), with_second(500)),
+    "partial": (with_second(90_000), with_second(500)),
     "some-orders": (race(80), race(81)),
 }
 

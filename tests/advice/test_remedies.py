@@ -131,8 +131,9 @@ def test_no_node_is_added_to_a_failed_zone(ask):
     pinned = running("a", "db", template={"nodeSelector": {ZONE: "zone-a"}, "containers": [container(cpu="1m")]})
     _, report = ask(f"simulate --fail-domain {ZONE}=zone-a -c c.json", c=[*FULL, *pinned])
     (remedy,) = remedies(report)
-    assert (remedy["remaining"], kinds(remedy)) == (["Deployment/db"], ["new-node"])
-    assert [group["suggestions"] for group in report["pending"] if group["workload"] == "Deployment/db"] == [[]]
+    assert (remedy["remaining"], kinds(remedy)) == ([], ["new-node", "selector-drop"])
+    (pinned_group,) = (group for group in report["pending"] if group["workload"] == "Deployment/db")
+    assert [suggestion["nodes"] for suggestion in pinned_group["suggestions"]] == [["b", "c"]]
     assert "zone-a" not in {new["metadata"]["labels"][ZONE] for new in added_nodes(remedy)}
 
 
