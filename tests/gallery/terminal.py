@@ -81,5 +81,6 @@ def screen_of(case):
         assert result.stdout, result.stderr
         report = cli.run(*arguments, "-o", "json", exit_codes=(result.exit_code,)).report
     text = re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:48080", result.stdout)  # a mock server takes any free port
+    text = re.sub(r"taken \d+ d ago", "taken 2 h ago", text)  # a stored snapshot ages every day
     command = f"$ kschedctl {shlex.join(arguments)}  # exit code {result.exit_code}"
     return Screen(command, text, report)
