@@ -159,6 +159,7 @@ class NoScaleUpReason(Struct, frozen=True):
         dead_zone_launch: The node that is meant for the pod, if its zone is down.
         backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
         is_recorded: Whether the simulation would add a node, but the real autoscaler has refused to.
+        missing_labels: The node labels that `remedy` asks the NodePool to allow. Any one of them may be enough.
     """
 
     autoscaler: AutoscalerName
@@ -179,6 +180,7 @@ class NoScaleUpReason(Struct, frozen=True):
     dead_zone_launch: DeadZoneLaunch | None = None
     backoff: GroupBackoff | None = None
     is_recorded: bool = False
+    missing_labels: tuple[tuple[str, str], ...] = ()
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -140,9 +140,14 @@ class PoolDiagnosis:
             if not (suits_otherwise and is_well_known(key)) or key == NODE_POOL:
                 return reason
             demand = f"{key} {_values_text(required_values)}"
-            if key in (ARCH, OS):  # The pool's other pods would get such nodes too, where their images may not run.
+            values = () if required_values.is_complement else sorted(required_values.values)
+            labels = _shareable((key, value) for value in values)
+            if key in (ARCH, OS) or (values and not labels):
                 return replace(reason, remedy=f"Add a NodePool for {demand}, with a taint that this pod tolerates")
-            return self._with_remedy(reason, demand)
+            subnet_zones = self._class_types.subnet_zones
+            if key == ZONE and subnet_zones and not any(zone in required_values for zone in subnet_zones):
+                return self._with_remedy(reason, demand, ", and select a subnet there in its node class")
+            return self._with_remedy(replace(reason, missing_labels=labels), demand)
         if allowed_values is not None or is_well_known(key):
             return self._new_reason(f"{message}, which conflicts with the pod's node selection")
         # Another provider may set labels of its own.
@@ -174,6 +179,8 @@ class PoolDiagnosis:
             pool_zones = self._template.labels.requirements.get(ZONE, ANY_VALUE)
             if any(zone in pool_zones for zone in self._class_types.subnet_zones):
                 return replace(reason, remedy=f"Select {subnet_step}")
+            labels = tuple((ZONE, zone) for zone in sorted(self._class_types.subnet_zones))
+            reason = replace(reason, missing_labels=labels)
             return self._with_remedy(reason, f"zone {subnet_zones}", f", or select {subnet_step}")
         if unstated_label := self._unstated_label(requirements):
             message = f"some instance types do not state the label {unstated_label}; {_INSTANCE_TYPES_HINT}"
@@ -227,6 +234,7 @@ class PoolDiagnosis:
         table = self._class_types.table
         pool_requirements = self._template.labels.requirements
         options = {}
+        labels = []
         for key, type_mask in sole_obstacles(table, requirements, self._large_enough_types()):
             if requirements[key] != pool_requirements.get(key):  # the pod asks for it
                 continue
@@ -237,6 +245,8 @@ class PoolDiagnosis:
             if values := sorted(table.distinct_values(1 << index, key, ANY_VALUE)):
                 example = f" (for {table.types[index].name})" * (key != INSTANCE_TYPE)
                 options[key] = f"{key}={values[0]}{example}"
+                labels.append((key, values[0]))
+        reason = replace(reason, missing_labels=_shareable(labels))
         allowed = " or ".join(options.values()) or "instance types that fit the pod"
         return replace(self._with_remedy(reason, allowed, alternative), requirement=next(iter(options), ""))
 
@@ -304,6 +314,14 @@ class PoolDiagnosis:
         self, message: str, code: NoScaleUpCode = NoScaleUpCode.INCOMPATIBLE, limits: tuple[PoolLimit, ...] = ()
     ) -> NoScaleUpReason:
         return NoScaleUpReason(AutoscalerName.KARPENTER, self._template.pool.name, code, message, limits)
+
+
+def _shareable(labels: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
+    """Leave out the labels that would harm a NodePool's other pods, since those could get such nodes too.
+
+    Their images may not run on another platform, and Karpenter prefers Spot capacity wherever that is allowed.
+    """
+    return tuple(label for label in labels if label[0] not in (ARCH, OS) and label != (CAPACITY_TYPE, "spot"))
 
 
 def _terms_text(requirements: Requirements, keys: Sequence[str]) -> str:

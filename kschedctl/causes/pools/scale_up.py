@@ -19,17 +19,20 @@ from msgspec.structs import asdict, replace
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, pool_title
 from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
+from kschedctl.causes.comparisons.pools import node_pool
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.naming import listed
 from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
 from kschedctl.causes.owners import in_workload
+from kschedctl.causes.pools.requirement_fixes import requirement_fixes
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, split_pointer
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod import Pod
@@ -51,7 +54,10 @@ _SELECTOR_CODES: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
 class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
-    """A setting keeps the pod's own pool from growing. `symptom` is what the existing nodes lack."""
+    """A setting keeps the pod's own pool from growing. `symptom` is what the existing nodes lack.
+
+    `node_pool` is the pool's object, if it is Karpenter's and the simulated cluster is still at hand.
+    """
 
     code: str = "NodePool"
     names_fault: bool = True
@@ -59,6 +65,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     reason: NoScaleUpReason
     symptom: BlockCause
     is_pool_empty: bool = False
+    node_pool: NodePool | None = None
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -118,6 +125,12 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         is_karpenter = self.reason.autoscaler == AutoscalerName.KARPENTER
         setting = f"spec.limits.{limit.resource}" if is_karpenter else "the maximum size"
         return f"Raise {setting} of {pool} above {limit.maximum}"
+
+    def candidates(self) -> Iterator[CandidateStep]:
+        """Yield the fixes that the facts propose, and then wider requirements for the NodePool."""
+        yield from super().candidates()
+        if self.node_pool is not None:
+            yield from requirement_fixes(self.node_pool, self.reason.missing_labels)
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
@@ -253,7 +266,7 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
-        return f"Give {pool} a larger instance type, or request at most {self._free_text}"
+        return f"Give {pool} a larger instance type, unless the request is a mistake"
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
@@ -389,6 +402,8 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     if type(cause) is PoolDoesNotGrow and cause.owner and cause.reason in facts.pools.own:
         used_pools = {node.metadata.labels.get(NODE_POOL) for node in facts.session.cluster.nodes.objects}
         cause = replace(cause, is_pool_empty=cause.reason.pool not in used_pools)
+    if type(cause) is PoolDoesNotGrow:
+        cause = replace(cause, node_pool=node_pool(facts, cause.reason))
     return _with_recorded_refusal(cause, facts)
 
 
