@@ -16,11 +16,16 @@ from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import NamedNodes, kubectl_command
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.steps.edits import ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ZONE
@@ -55,16 +60,32 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
         yield Remark("WaitingPdb", f"{pdbs} no eviction there until the pending pods start")
         yield Remark("Deadlock", "this is a deadlock, so waiting does not help")
 
+    @property
+    def _instruction(self) -> str:
+        stop_step = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
+        return f"{stop_step} and uncordon {format_names(self.nodes, 3)}"
+
+    @property
+    def _how_to_resume(self) -> str:
+        if not self.nodes[1:]:
+            return "Before draining again, give those pods another node"
+        if self.controller:
+            return f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
+        return "Then drain them one at a time"
+
+    def own_settings(self) -> Iterator[Setting]:
+        """Yield the cordons."""
+        return (Setting(object=NamedObject(kind="Node", name=name), path="/spec/unschedulable") for name in self.nodes)
+
+    def candidates(self) -> Iterator[CandidateStep]:
+        """Uncordon all the nodes, since the PDBs may wait for pods that need different ones."""
+        operations = (add_op(False, "spec", "unschedulable"),)
+        edits = tuple(ObjectPatch(Reference("Node", "", name), operations) for name in self.nodes)
+        yield CandidateStep(FixKind.UNCORDON, self._instruction, edits, consequence=self._how_to_resume)
+
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if not self.nodes[1:]:
-            next_step = "Before draining again, give those pods another node"
-        elif self.controller:
-            next_step = f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
-        else:
-            next_step = "Then drain them one at a time"
-        stop_step = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
-        return f"{stop_step} and uncordon {format_names(self.nodes, 3)}. {next_step}"
+        return f"{self._instruction}. {self._how_to_resume}"
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""

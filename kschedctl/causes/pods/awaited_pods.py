@@ -11,14 +11,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import titles
 from kschedctl.causes.reasons import only_rejected_by
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -66,6 +69,11 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     workloads = tuple(wanting_pods or awaited)
     names = titles(workloads)
     reason = f"its pod affinity waits for the missing pods of {names}"
+    candidates = []
+    if not wanting_pods:
+        candidates = [_first_replica(key) for key in workloads]
+    elif all(_waits_for(facts, key, awaited[key]) for key in workloads):
+        candidates = list(_cycle_breakers(facts))
     remark = AwaitedPods(
         "AwaitedPods",
         "",
@@ -73,12 +81,43 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         reason=reason,
         covers_symptom=not has_bound_match,
         workloads=workloads,
+        candidates=tuple(candidates),
     )
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
     may_weaken = not wanting_pods or any(map(_has_pod_affinity, awaited.values()))
     rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY
     cause = replace(cause, names_fault=True, after_hint="", rules_out=rules_out)
     return cause.with_remarks(remark)
+
+
+def _first_replica(key: WorkloadKey) -> CandidateStep:
+    """Return the candidate that starts a workload which is scaled to zero."""
+    return patch_candidate(
+        FixKind.SETTING,
+        f"Scale {key.in_words} to 1 replica",
+        named(key),
+        add_op(1, "spec", "replicas"),
+        consequence="If it is retired, remove the pod affinity to it instead.",
+    )
+
+
+def _waits_for(facts: PodFacts, key: WorkloadKey, spec: PodSpec) -> bool:
+    """Return whether the pods of workload `key`, which have `spec`, in turn need to run next to the pending pod."""
+    rules = spec.affinity.pod_affinity if spec.affinity else None
+    return any(
+        facts.pod.namespace in (term.namespaces or [key.namespace])
+        and lenient_selector(term.label_selector).matches(facts.pod.pod.labels)
+        for term in (rules.required if rules else ())
+    )
+
+
+def _cycle_breakers(facts: PodFacts) -> Iterator[CandidateStep]:
+    """Yield the candidates that let the pending pod start first. The other side's rule still brings both together."""
+    from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity  # few pods are in a cycle
+
+    consequence = "It can then start first, and the other pods still follow it."
+    for step in preferred_affinity(facts.pod.pod.source) if facts.pod.pod.source else ():
+        yield replace(step, risk=Risk.TRADE_OFF, consequence=consequence)
 
 
 def _affinity_matches(facts: PodFacts, namespace: str, labels: Mapping[str, str]) -> bool:

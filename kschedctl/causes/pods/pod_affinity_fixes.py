@@ -64,6 +64,16 @@ def weaker_anti_affinity(pod: Pod, topology_key: str) -> Iterator[CandidateStep]
             yield CandidateStep(FixKind.AFFINITY_DROP, "Make the anti-affinity preferred", (patch,))
 
 
+def preferred_affinity(pod: Pod) -> Iterator[CandidateStep]:
+    """Yield a candidate for each required pod affinity term, which makes that term preferred."""
+    rules = pod.spec.affinity.pod_affinity if pod.spec.affinity else None
+    for term_index, term in enumerate(rules.required if rules else ()):
+        patch = _preferred_patch(to_document(pod), "podAffinity", term_index)
+        yield CandidateStep(
+            FixKind.AFFINITY_DROP, f"Make the pod affinity {_selector_phrase(term)} preferred", (patch,)
+        )
+
+
 def _topology_key_patch(field: str, term_index: int, topology_key: str) -> PodPatch:
     return PodPatch((add_op(topology_key, "spec", "affinity", field, _REQUIRED, term_index, "topologyKey"),))
 
@@ -71,9 +81,12 @@ def _topology_key_patch(field: str, term_index: int, topology_key: str) -> PodPa
 def _preferred_patch(document: Any, field: str, term_index: int) -> PodPatch:
     """Return the patch that moves a required term of a pod's `document` to the preferred ones."""
     rules_path = ("spec", "affinity", field)
-    preferred_term = {"weight": 100, "podAffinityTerm": document["spec"]["affinity"][field][_REQUIRED][term_index]}
+    required_terms = document["spec"]["affinity"][field][_REQUIRED]
+    preferred_term = {"weight": 100, "podAffinityTerm": required_terms[term_index]}
     add_preferred = add_with_parents(document, preferred_term, *rules_path, _PREFERRED, "-")
-    return PodPatch((remove_op(*rules_path, _REQUIRED, term_index), add_preferred))
+    # Without a list index, the command can be a merge patch, which is shorter.
+    removed = (_REQUIRED, term_index) if len(required_terms) > 1 else (_REQUIRED,)
+    return PodPatch((remove_op(*rules_path, *removed), add_preferred))
 
 
 def _term_fixes(context: FixContext, field: str, term_index: int, term: PodAffinityTerm) -> Iterator[CandidateStep]:
