@@ -92,13 +92,16 @@ def _approach(step: ChangeStep) -> str:
 
 
 def is_alternative(step: ChangeStep | CandidateStep, best_step: ChangeStep | CandidateStep) -> bool:
-    """Return whether `step` is worth showing next to `best_step`. A last resort is so only beside another.
+    """Return whether `step` is worth showing next to `best_step`.
+
+    A last resort is so only beside another, except that larger nodes are the alternative to a lower request.
 
     If `best_step` corrects a mistake, a step that builds on the mistake is not either. For a misspelled
     storageClassName, one such step would create a StorageClass with the misspelled name.
     """
     if step.is_last_resort:
-        return best_step.is_last_resort
+        keeps_request = step.kind is FixKind.NEW_NODE and best_step.kind is FixKind.REQUEST
+        return best_step.is_last_resort or keeps_request
     if best_step.kind not in MISTAKE_KINDS:
         return True
     if step.kind is FixKind.TOLERATION:

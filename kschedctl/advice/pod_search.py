@@ -215,16 +215,25 @@ class PodSearch:
             idea = idea_key(step for step in fix.steps if step.kind is not FixKind.ROLLOUT)
             if idea not in fix_by_idea or _unscheduled_count(fix) < _unscheduled_count(fix_by_idea[idea]):
                 fix_by_idea[idea] = fix
-        return best_fixes(fix_by_idea.values(), limits, self.costs) or self._working_last_resorts(confirm)
+        fixes = best_fixes(fix_by_idea.values(), limits, self.costs)
+        if not fixes:
+            return self._working_last_resorts(self._last_resorts, confirm)
+        if len(fixes) < limits.max_fixes and all(FixKind.REQUEST in fix.kinds for fix in fixes):
+            # The pod may need all that it requests, and then only larger nodes help.
+            larger_nodes = [steps for steps in self._last_resorts if steps[0].kind is FixKind.NEW_NODE]
+            fixes += self._working_last_resorts(larger_nodes, confirm)
+        return fixes
 
     def composed(self, steps: CandidateSteps) -> CandidateSteps:
         """Return some candidates with their patches adjusted to apply one after another."""
         return self._verifier.compose_steps(steps)
 
-    def _working_last_resorts(self, confirm: Confirm | None) -> list[CandidateFix]:
+    def _working_last_resorts(
+        self, candidates: Iterable[CandidateSteps], confirm: Confirm | None
+    ) -> list[CandidateFix]:
         """Return the first last resorts that leave no replica unscheduled, each a different idea."""
         fix_by_idea: dict[object, CandidateFix] = {}
-        for steps in self._last_resorts:
+        for steps in candidates:
             if len(fix_by_idea) == _MAX_LAST_RESORTS or idea_key(steps) in fix_by_idea:
                 continue
             fix = self._test_and_confirm(steps, confirm)

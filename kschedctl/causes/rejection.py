@@ -30,7 +30,7 @@ from kschedctl.causes.filter_wording import (
     shortage_clause,
     wording_of,
 )
-from kschedctl.causes.last_resorts import OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
+from kschedctl.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
 from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, PodObstacle, only_rejected_by, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
@@ -445,9 +445,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return ""
 
     def alternative(self) -> str:
-        """Return the advice to show beside a fix with a drawback, such as a larger node beside a reduced request."""
-        if self.main.too_large and self.last_resorts():
-            return "Add nodes with more than {needs} {key}".format_map(self._values)
+        """See `BlockCause.alternative`."""
         return self.origin.alternative
 
     def last_resorts(self) -> Sequence[LastResort]:
@@ -460,6 +458,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         wording = wording_of(self.main)
         if wording is WORDING["TooLarge"]:
             return for_oversized_request(self.main)
+        if wording is WORDING[CauseCode.INSUFFICIENT_RESOURCE]:
+            return [LARGER_NODES]  # Other rules may keep the pod off the nodes that are large enough.
         if wording is WORDING[CauseCode.HOST_PORT]:
             return [WITHOUT_HOST_PORT]
         # "Zone" means that the pod's nodeSelector or node affinity fails on the zone label.

@@ -150,6 +150,37 @@ MACHINE_NAMES: Final = (
 )
 
 
+class SizeLabels(ProductFact, frozen=True):
+    """The labels whose values differ between the sizes of one family of types. `keys` is a pattern for whole keys."""
+
+    keys: str
+
+
+SIZE_LABELS: Final = (
+    SizeLabels(
+        r"(beta|node)\.kubernetes\.io/instance-type",
+        source="https://kubernetes.io/docs/reference/labels-annotations-taints/",
+    ),
+    SizeLabels(
+        r"karpenter\.k8s\.aws/instance-(size|cpu|memory)",
+        source="aws/karpenter-provider-aws v1.14.1: pkg/providers/instancetype/types.go",
+    ),
+    SizeLabels(
+        r"eks\.amazonaws\.com/instance-(size|cpu|memory)",
+        source="awsdocs/amazon-eks-user-guide 01385604: latest/ug/automode/create-node-pool.adoc",
+    ),
+    SizeLabels(
+        r"(karpenter|kubernetes)\.azure\.com/sku-(name|cpu|memory)",
+        source="Azure/karpenter-provider-azure 00ae1126: pkg/apis/v1beta1/labels.go",
+    ),
+)
+
+
+def is_size_label(key: str) -> bool:
+    """Return whether a larger node would have another value of a label."""
+    return any(re.fullmatch(row.keys, key) for row in SIZE_LABELS)
+
+
 def pod_limit_cap(labels: Mapping[str, str], cpus: float) -> int | None:
     """Return the highest pod limit that the pool of a node with these labels gives to a type, if it has one."""
     for cap in POD_LIMIT_CAPS:

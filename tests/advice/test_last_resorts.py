@@ -172,6 +172,27 @@ def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
 
 
+@pytest.mark.slow(keep=1)
+@commands
+def test_larger_nodes_go_to_all_zones_of_a_spread(command):
+    release = [web(2, 20_000, **m.zone_spread("web"))]
+
+    fixes = passing_fixes(Case(command, [m.node("a1"), m.node("b1", "b")], release))
+
+    assert [change["entry"]["add-node"]["like"] for change in fixes["new-node"]["changes"]] == ["a1", "b1"]
+
+
+@pytest.mark.parametrize(
+    ("label", "kinds"),
+    [({"team": "instance-types"}, {"request", "new-node"}), ({"karpenter.azure.com/sku-cpu": "4"}, {"request"})],
+)
+def test_larger_node_is_the_alternative_to_a_small_cut_unless_the_pod_selects_a_size(label, kinds):
+    case = Case("gate", [patched(m.node("a1"), metadata={"labels": label})], [web(1, 4200, nodeSelector=label)])
+
+    assert set(passing_fixes(case)) == kinds
+    assert case.report()["blocked"][0]["cause"]["alternative"] == ""
+
+
 def test_larger_node_is_not_added_in_a_zone_that_is_down():
     dead_nodes = [s.node("a1"), s.node("a2")]
     for node in dead_nodes:

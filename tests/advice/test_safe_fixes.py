@@ -99,11 +99,15 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
             pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
             "Create PVC data with StorageClass zonal",
         ),
-        ([node("a", memory="7291996Ki")], pod("p", memory="7Gi"), "Lower the memory request to 6408Mi"),
     ],
 )
 def test_default_fix_addresses_the_cause_of_unschedulability(fixes, cluster, candidate, expected):
     assert texts(fixes("explain", cluster, candidate)) == [expected]
+
+
+def test_request_just_above_every_node_is_lowered_or_gets_a_larger_node(fixes):
+    found = fixes("explain", [node("a", memory="7291996Ki")], pod("p", memory="7Gi"))
+    assert texts(found) == ["Lower the memory request to 6408Mi", "Add 1 node like a, but with at least 14Gi memory"]
 
 
 @pytest.mark.parametrize(
@@ -220,7 +224,7 @@ def test_no_fix_violates_a_pdb(fixes, minimum, offered):
     ],
 )
 def test_fix_names_the_helm_release_argo_app_or_operator_to_change(fixes, metadata, place, commands):
-    (fix,) = fixes(
+    fix, _larger_node = fixes(
         "explain pod/db-0 -n shop", [m.node("a"), *deployed("db", 4200, "", kind="StatefulSet", **metadata)]
     )
     assert (fix["changeIn"], len(fix["commands"])) == (place, commands)
@@ -319,14 +323,14 @@ def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
 
 
 def test_simulated_manifest_is_patched_in_its_file(fixes):
-    (fix,) = fixes("simulate", [m.node("a")], m.deployment("web", 1, m.pod_spec(4200)))
+    fix, _larger_node = fixes("simulate", [m.node("a")], m.deployment("web", 1, m.pod_spec(4200)))
     assert [command.split()[:5] for command in fix["commands"]] == [["kubectl", "patch", "--local", "-f", "new.json"]]
 
 
 def test_piped_manifest_gets_an_edit_instead_of_a_command(tmp_path):
     (tmp_path / "c.json").write_text(json.dumps(m.node("a")))
     stdin = io.BytesIO(json.dumps(pod("p", cpu="4200m")).encode())
-    (fix,) = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
+    fix, _larger_node = explain(Cluster.load(str(tmp_path / "c.json")), "-", stdin=stdin)[0].suggestions
     assert fix.commands == []
     assert fix.changes[0].edits[0].words == ['spec.containers[0].resources.requests.cpu: "3600m"']
 

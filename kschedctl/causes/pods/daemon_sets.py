@@ -52,14 +52,6 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
         return f"{step}. {_PREEMPTION}"
 
-    def alternative(self) -> str:
-        """See `BlockCause.alternative`. Only the user can weigh the DaemonSet against the pods that it would evict."""
-        if self.main.too_large:
-            return "Let the DaemonSet select only larger nodes"
-        if any(remark.code == "LowPriority" for remark in self.surroundings):
-            return "Give it a higher PriorityClass, if you accept that it preempts other pods"
-        return super().alternative()
-
 
 class MixedDaemonSetRejections(BlockCause, frozen=True, kw_only=True):
     """The nodes of a DaemonSet reject its pods for different reasons.

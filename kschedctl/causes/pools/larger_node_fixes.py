@@ -6,14 +6,21 @@ the candidate is a copy of such a node with twice the cpu. It keeps the labels, 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from math import ceil
 from typing import Final
 
 from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
+from kschedctl.causes.nodes.node_affinity_fixes import selected_label_keys
 from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
-from kschedctl.causes.pools.new_node_fixes import new_node_objects, nodes_to_copy, volume_topology, zone_phrase
+from kschedctl.causes.pools.new_node_fixes import (
+    needs_several_zones,
+    new_node_objects,
+    nodes_to_copy,
+    volume_topology,
+    zone_phrase,
+)
 from kschedctl.causes.resources.request_fixes import quantity_text
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
@@ -25,19 +32,22 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import ZONE
+from kschedctl.products.node_types import is_size_label
 from kschedctl.simulation.node_edits import with_allocatable
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _SIZE_FACTORS: Final = (1, 2, 4, 8, 16)
 """A request that needs a still larger node is more likely a mistake."""
-_SIZE_LABEL_WORDS: Final = ("instance-type", "instance-size", "instance-cpu", "instance-memory")
 
 
 def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Iterator[CandidateStep]:
-    """Yield a candidate with one enlarged copy of the pod's largest node. The search later raises the count."""
-    selection = str((context.spec.node_selector, context.spec.affinity))
-    if is_daemon_set_pod(context.record.pod) or any(word in selection for word in _SIZE_LABEL_WORDS):
+    """Yield a candidate with one enlarged copy of a node. The search later raises the count.
+
+    The copied node is the one that fails the fewest other filters, and among those the one that must grow least.
+    If the replicas spread over zones, further copies go to the pool's other zones in turn.
+    """
+    if is_daemon_set_pod(context.record.pod) or any(map(is_size_label, selected_label_keys(context.spec))):
         return  # The pod is tied to one node, or to a size.
     lost_zones = zones_without_new_nodes(context.session)
     nodes = {
@@ -45,7 +55,9 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
         for node in nodes_to_copy(context)
         if node.name not in closed_nodes and node.metadata.labels.get(ZONE) not in lost_zones
     }
-    factors_by_node = {name: factors for name, node in nodes.items() if (factors := _size_factors(context, node))}
+    factors_by_node = {
+        name: factors for name, node in nodes.items() if (factors := _size_factors(context, node)) is not None
+    }
     if not factors_by_node:
         return
     # A copy fails the same other filters as its source, for example if the pod's volume is in another zone.
@@ -53,16 +65,23 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
 
     def preference(name: str) -> tuple[int, int, str]:
         row = context.cluster.nodes.row_of[name]
-        return sum(mask[row] for mask in other_rejections), max(factors_by_node[name].values()), name
+        return sum(mask[row] for mask in other_rejections), max(factors_by_node[name].values(), default=1), name
 
-    name = min(factors_by_node, key=preference)
-    yield _larger_nodes_step(context, nodes[name], factors_by_node[name], new_node_count=1)
+    best, *others = (nodes[name] for name in sorted(factors_by_node, key=preference))
+    if not factors_by_node[best.name]:
+        return  # An ordinary copy of that node would do.
+    source_by_zone = {best.metadata.labels.get(ZONE): best}
+    for node in others if needs_several_zones(context) else ():
+        has_same_cpu = node.status.allocatable.get("cpu") == best.status.allocatable.get("cpu")
+        if has_same_cpu and node_pool(node) == node_pool(best):
+            source_by_zone.setdefault(node.metadata.labels.get(ZONE), node)
+    yield _larger_nodes_step(context, list(source_by_zone.values()), factors_by_node[best.name], new_node_count=1)
 
 
-def _size_factors(context: FixContext, node: Node) -> dict[str, int]:
+def _size_factors(context: FixContext, node: Node) -> dict[str, int] | None:
     """Return the factor by which each scarce resource must grow to hold the pod beside the node's DaemonSet pods.
 
-    The result is empty if the node is large enough already, or if no usual size is.
+    The result is empty if the node is large enough already, and None if no usual size is.
     """
     cluster = context.cluster
     row = cluster.nodes.row_of[node.name]
@@ -75,7 +94,7 @@ def _size_factors(context: FixContext, node: Node) -> dict[str, int]:
         possible_factors = _SIZE_FACTORS if resource in DIVISIBLE_RESOURCES else (1,)
         factor = next((factor for factor in possible_factors if factor * allocatable >= needed), None)
         if factor is None:
-            return {}
+            return None
         if factor > 1:
             factors[resource] = factor
     return factors
@@ -92,8 +111,10 @@ def _rounded_up(resource: str, amount: int) -> str:
 
 
 def _larger_nodes_step(
-    context: FixContext, source: Node, factors: Mapping[str, int], new_node_count: int
+    context: FixContext, sources: Sequence[Node], factors: Mapping[str, int], new_node_count: int
 ) -> CandidateStep:
+    """Return the candidate that adds enlarged copies of the `sources` in turn. All get the size of the first."""
+    source = sources[0]
     allocatable = {}
     sizes = []
     for resource, factor in factors.items():
@@ -101,17 +122,26 @@ def _larger_nodes_step(
         allocatable[resource] = quantity_text(resource, factor * amount)
         capacity = max(amount, _amount(source.status.capacity, resource))
         sizes.append(f"{_rounded_up(resource, factor * capacity)} {resource}")
+    edits = []
+    additions = []
+    zones = []
+    for index, node in enumerate(sources[:new_node_count]):
+        count = len(range(index, new_node_count, len(sources)))
+        edits.append(ObjectCreation(new_node_objects(context, with_allocatable(node, allocatable), node, count)))
+        additions.append(AddNode(count, node.name, first=True, allocatable=allocatable))
+        if zone := node.metadata.labels.get(ZONE):
+            zones.append(zone_phrase(zone) if count == new_node_count else f"{zone_phrase(zone)} ({count})")
     pool = node_pool(source)
-    zone = source.metadata.labels.get(ZONE)
-    location = f", in {zone_phrase(zone)}" if zone and pool and volume_topology(context) else ""
+    is_zonal = volume_topology(context) or needs_several_zones(context) or ZONE in selected_label_keys(context.spec)
+    location = f", in {', '.join(zones)}" if zones and is_zonal else ""
     model = f"those in pool {pool}" if pool else source.name
-    template = with_allocatable(source, allocatable)
     return CandidateStep(
         FixKind.NEW_NODE,
-        f"Add {plural(new_node_count, 'node')} like {model}, but with {' and '.join(sizes)}{location}",
-        (ObjectCreation(new_node_objects(context, template, source, new_node_count)),),
-        explicit_changes=(AddNode(new_node_count, source.name, first=True, allocatable=allocatable),),
+        f"Add {plural(new_node_count, 'node')} like {model}, but with at least {' and '.join(sizes)}{location}",
+        tuple(edits),
+        explicit_changes=tuple(additions),
+        consequence="That adds cost, so first check that the request is meant.",
         dedup_key="larger",
         is_last_resort=True,
-        with_node_count=partial(_larger_nodes_step, context, source, factors),
+        with_node_count=partial(_larger_nodes_step, context, sources, factors),
     )

@@ -75,7 +75,7 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in excluded_zones])
     volume_labels = volume_topology(context)
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
-    spreads_over_zones = _spreads_over_zones(context)
+    spreads_over_zones = needs_several_zones(context)
     mentions_zone = ZONE in str((context.spec.node_selector, context.spec.affinity))
     names_location = bool(spreads_over_zones or volume_labels or excluded_zones or mentions_zone)
 
@@ -128,7 +128,7 @@ def _zone(node: Node) -> str | None:
     return node.metadata.labels.get(ZONE)
 
 
-def _spreads_over_zones(context: FixContext) -> bool:
+def needs_several_zones(context: FixContext) -> bool:
     """Return whether the replicas may need new nodes in several zones."""
     spec = context.spec
     owner = context.pod.metadata.controller
@@ -345,7 +345,7 @@ def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]
     volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
     affinity_mismatch = _rejected_mask(context, "NodeAffinity")
     spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
-    spreads_over_zones = _spreads_over_zones(context)
+    spreads_over_zones = needs_several_zones(context)
     first_row_by_type = dict[object, int]()
     for row in node_rows:
         node = context.cluster.nodes.objects[row]

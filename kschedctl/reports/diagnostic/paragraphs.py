@@ -76,8 +76,7 @@ def step_paragraphs(step: NextStep, label: str = "Next step") -> list[Paragraph]
 def brief_alternative(step: NextStep) -> Paragraph:
     """Return an alternative without its commands."""
     instructions = ", and ".join(lower_first(action.instruction) for action in step.actions)
-    text = f"Or, {instructions}" if instructions.startswith(("if ", "at the cost ")) else f"Or {instructions}"
-    sentence = _closed(f"{text} ({step.proof})" if step.proof else text)
+    sentence = _closed(f"Or {instructions} ({step.proof})" if step.proof else f"Or {instructions}")
     return Paragraph(_joined([sentence, *step.limits]))
 
 
