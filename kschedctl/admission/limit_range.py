@@ -234,5 +234,5 @@ def requests_above_limits(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> 
         for name, request in parse_quantities(container.resources.requests).items():
             if name in limits and request > limits[name]:
                 field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
-                problem = field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
+                problem = field.must_be(f"less than or equal to {name} limit of {limits[name]}")
                 yield default_limit_problem(problem, container.name, name, str(request), limit_ranges)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import asdict
 
 from kschedctl.admission.refused_fields import field_tokens
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op, replace_op
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import Setting
 
 RequiredValues = tuple[tuple[str, str | bool | int | tuple[str, ...]], ...]
@@ -32,6 +34,31 @@ class LimitBreach(Struct, frozen=True):
     """The setting that supplies it, such as `default.cpu`."""
 
 
+class FieldEdit(Struct, frozen=True):
+    """An edit that removes a validation error."""
+
+    instruction: str
+    """The edit in words, such as `Set restartPolicy to Never`."""
+    path: str
+    """The field to edit, written like `FieldProblem.path`."""
+    value: str | int | None = None
+    """The field's new value, or None to remove the field."""
+    is_new: bool = False
+    """Whether the manifest may lack the field."""
+
+    @property
+    def operation(self) -> Operation:
+        """The edit as a part of a JSON Patch."""
+        tokens = field_tokens(self.path)
+        if self.value is None:
+            return remove_op(*tokens)
+        return add_op(self.value, *tokens) if self.is_new else replace_op(self.value, *tokens)
+
+    def proposal(self, keys: Iterable[tuple[str, str, str]]) -> Proposal:
+        """Propose the edit for some objects, each given by its kind, namespace and name."""
+        return Proposal(self.instruction, patches=[ProposedPatch.of(key, self.operation) for key in keys])
+
+
 class FieldProblem(Struct, frozen=True):
     """One validation or admission error."""
 
@@ -53,6 +80,8 @@ class FieldProblem(Struct, frozen=True):
     """The facts behind `origin`, if a LimitRange causes the error."""
     correction: str = ""
     """The edit that the message implies, as an instruction such as `Set restartPolicy to OnFailure or Never`."""
+    edits: tuple[FieldEdit, ...] = ()
+    """The alternative ways to make that correction, unless it needs a value that only the user knows."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message
@@ -89,6 +118,8 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """What is wrong with the manifest in plain words that follow "it", such as `lists PORT twice in env`."""
     next_step: str = ""
     """What to do, if that is more specific than the step of the finding."""
+    proposals: tuple[Proposal, ...] = ()
+    """Changes to other objects that may let the request through."""
 
     @classmethod
     def of(cls, problem: FieldProblem, **fields: Any) -> RuleViolation:

@@ -7,7 +7,7 @@ each proposal by simulation. The steps for LimitRanges are in `limit_range_steps
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, groupby
 from math import ceil
 from typing import Final, NamedTuple
@@ -28,12 +28,10 @@ from kschedctl.objects.json_patch import (
     add_with_parents,
     apply_patch,
     pointer,
-    pointer_tokens,
 )
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import Quantity, parse_quantity
-from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -45,22 +43,6 @@ from kschedctl.workloads.workload import pod_template
 
 _STARTING_REQUESTS: Final = {"cpu": "100m", "memory": "128Mi"}
 _MIN_ROUNDED_BYTES: Final = 4 * 2**30
-_SWITCHES: Final = {("StorageClass", "/allowVolumeExpansion"): "its CSI driver can expand volumes"}
-"""The fields that let a refused request through if they are true, each with what the user must check."""
-
-
-def switch_steps(settings: Iterable[Setting]) -> Iterator[ChangeStep]:
-    """Yield a step that sets a field to true, for each of a rejection's `settings` that is a known switch."""
-    for setting in settings:
-        if (owner := setting.object) and (condition := _SWITCHES.get((owner.kind, setting.path))):
-            tokens = pointer_tokens(setting.path)
-            target = Reference(owner.kind, owner.namespace or "", owner.name)
-            yield ChangeStep(
-                FixKind.SETTING,
-                f"Set {tokens[-1]}: true in {owner.kind} {owner.name}",
-                changes=(JsonPatch(target.path, (add_op(True, *tokens),)),),
-                consequence=f"First check that {condition}.",
-            )
 
 
 def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

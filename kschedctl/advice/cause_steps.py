@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.question import Failures, WholeQuestion
+from kschedctl.advice.question import Failures
 from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
@@ -29,23 +29,13 @@ from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import (
-    Operation,
-    add_with_parents,
-    apply_patch,
-    pointer,
-    pointer_tokens,
-    remove_op,
-    value_at,
-)
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.json_patch import Operation, fitted_patch
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject, reference_key
 from kschedctl.whatif.evaluation.candidates import template_pod
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.whatif.template_proposals import in_template
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import names_of
-from kschedctl.workloads.pod_template import template_path
 
 _MAX_WORKLOADS: Final = 6
 
@@ -66,7 +56,7 @@ def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     for key, reason in islice(refused.items(), _MAX_WORKLOADS):
         cause = cause_of_reason(reason, key)
         helps = partial(_helps, trials, failures, cause, refused.keys())
-        steps = chain(_corrections(trials, cause, helps), filter(helps, _candidate_steps(trials.question, cause)))
+        steps = chain(_corrections(trials, cause, helps), filter(helps, candidate_steps(failures.definitions, cause)))
         yield from ((step,) for step in steps)
 
 
@@ -120,18 +110,17 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
     return map(as_step, passing_suspects(trials, key, suspects, lambda suspect: helps(as_step(suspect))))
 
 
-def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
+def candidate_steps(definitions: Definitions, cause: StageCause) -> Iterator[ChangeStep]:
     """Yield the cause's own candidate fixes as untested steps, with edits of the pod moved to its template."""
     key = cause.workload
     workload = Reference(*key)
-    definitions = question.definitions
     for candidate in cause.candidates():
         additions = (change for change in candidate.explicit_changes if isinstance(change, AddObject))
         if any(_is_managed_by_release(definitions, reference_key(addition.reference)) for addition in additions):
             continue
         patches = {edit.target: edit.operations for edit in candidate.edits if isinstance(edit, ObjectPatch)}
         pod_operations = chain.from_iterable(pod_patches((candidate,)))
-        if template_operations := _template_patch(question, key, pod_operations):
+        if template_operations := _template_patch(definitions, key, pod_operations):
             patches[workload] = tuple(template_operations)
         changes = list(candidate.explicit_changes)
         for target, operations in patches.items():
@@ -151,30 +140,10 @@ def _is_managed_by_release(definitions: Definitions, key: WorkloadKey) -> bool:
     return any(f"{key.kind}/{key.name}" in record.names for record in records)
 
 
-def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterable[Operation]) -> list[Operation]:
-    """Translate a pod's JSON Patch into one for its workload. The result is empty for a custom or unknown workload.
-
-    Only missing parent fields are added, because adding a parent that exists would overwrite its other fields.
-    """
-    document = question.what_changed.document(key)
-    definitions = question.definitions
-    if definitions.file_of(Reference(*key)) is None and (live := definitions.live_object(Reference(*key))):
-        document = known_document(live, {})
-    is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
-    if not document or not is_built_in:
-        return []
-    operations = []
-    for operation in pod_patch:
-        tokens = (*template_path(key.kind), *pointer_tokens(operation["path"]))
-        if operation["op"] == "remove":
-            if value_at(document, pointer(*tokens)) is None:
-                continue  # The pod has the field only by default, like a request that follows from a limit.
-            operations.append(remove_op(*tokens))
-        else:
-            value = operation["value"]
-            operations.append(add_with_parents(document, list(value) if isinstance(value, tuple) else value, *tokens))
-        document = apply_patch(document, operations[-1:])
-    return operations
+def _template_patch(definitions: Definitions, key: WorkloadKey, pod_patch: Iterable[Operation]) -> list[Operation]:
+    """Translate a pod's JSON Patch into one for its workload. The result is empty for a custom or unknown workload."""
+    document = definitions.document(Reference(*key))
+    return fitted_patch(document, in_template(key, pod_patch)) if document else []
 
 
 def _admits_next_pod(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:

@@ -20,6 +20,7 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import (
     Operation,
     add_op,
+    apply_patch,
     remove_op,
     value_at,
 )
@@ -31,6 +32,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
 from kschedctl.whatif.changes.immutable_patches import with_recreation
+from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -104,6 +106,18 @@ class Definitions(Struct, frozen=True, dict=True):
         """Return an object as it was loaded from the cluster, or None if it does not exist or its kind is unknown."""
         kind = find_kind(target.kind)
         return None if kind is None else self.cluster.find(kind.type, target.name, target.namespace)
+
+    def document(self, target: Reference, earlier_changes: Sequence[Change] = ()) -> Any:
+        """Return the JSON that a patch would edit after `earlier_changes`: the manifest, the live object, or None."""
+        index = manifest_index(self.release.objects, target.path)
+        obj = self.live_object(target) if index is None else self.release.objects[index]
+        if obj is None:
+            return None
+        document = self._manifest_by_object_id.get(id(obj)) or known_document(obj, {})
+        for change in earlier_changes:
+            if isinstance(change, JsonPatch) and change.reference == target.path:
+                document = apply_patch(document, change.operations)
+        return document
 
     def has(self, target: Reference) -> bool:
         """Return whether the cluster or the release has an object. One that a simulation created is in neither."""

@@ -31,6 +31,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -42,6 +43,7 @@ from kschedctl.sources.custom_workloads import PodTemplates
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
@@ -154,6 +156,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         find_failures: Checks the result of `main` as the command does.
         blocked_pod: Returns the candidates for a pod that is unschedulable at the end of a simulation. Its last
             argument is whether trials are left to confirm them.
+        proposals_of_blockers: Runs the checks on a result of `main`, and returns what each blocker proposes.
         find_failures_cycles: The scheduling cycles that `find_failures` takes.
         misconfigured: The workloads for which more nodes would only work around a wrong setting.
         closed_nodes: The nodes that the user made unschedulable before the question.
@@ -173,6 +176,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     pod_templates: PodTemplates | None = None
     find_failures: Callable[[SimulationResult, TrialInputs], QuestionFailures]
     blocked_pod: Callable[[SimulationResult, TrackedPod, bool], PodToFix | None] = lambda *_: None
+    proposals_of_blockers: Callable[[SimulationResult, TrialInputs], Sequence[Sequence[Proposal]]] = lambda *_: ()
     find_failures_cycles: int = 0
     misconfigured: frozenset[WorkloadKey] = frozenset()
     closed_nodes: frozenset[str] = frozenset()
@@ -275,6 +279,9 @@ class Failures(Struct, frozen=True, dict=True):
             keys.update(rollout.workload for rollout in result.stuck_rollouts)
             if isinstance(result, DrainSimulation):
                 keys.update(pod.workload for pod in result.pdb_blocked_pods)
+                keys.update(pod.workload for pod in result.returning_pods)
+            if isinstance(result, GrowthTrial):
+                keys.update(result.unscaled)
         return frozenset(keys)
 
     @cached_property

@@ -23,7 +23,7 @@ from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.objects.apps import DaemonSet, Deployment, Job
+from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node_pools import node_pool
@@ -33,7 +33,6 @@ from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
-from kschedctl.simulation.controllers.release import ReleaseController
 from kschedctl.simulation.launch_failures import node_pool_failures
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.simulation.records import loaded_records
@@ -233,26 +232,6 @@ def pool_selector_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             FixKind.SELECTOR_RELAX, text, changes=changes, risk=Risk.TRADE_OFF, consequence="the pods move permanently"
         )
         yield (replace(step, workloads=frozenset(pool_label_by_workload)),)
-
-
-def resume_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Propose to resume a paused Deployment or a suspended Job for which a deploy tool would wait forever."""
-    for _, result in failures.failing:
-        for controller in result.simulator.controllers:
-            reason = controller.blocker if isinstance(controller, ReleaseController) and controller.stall else None
-            if reason is None or (key := reason.blocker) is None:
-                continue
-            match result.api_state.ownership.workload(key):
-                case Deployment(spec=spec) if spec.paused:
-                    field = "paused"
-                case Job(spec=job_spec) if job_spec.suspend:
-                    field = "suspend"
-                case _:
-                    continue
-            patch = JsonPatch(Reference(*key).path, (add_op(False, "spec", field),))
-            note = "First check that it may start."
-            text = f"Set {field}: false in {key.in_words}"
-            yield (ChangeStep(FixKind.SETTING, text, changes=(patch,), consequence=note),)
 
 
 def deadlock_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

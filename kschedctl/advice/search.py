@@ -24,6 +24,7 @@ from kschedctl.advice.limit_range_steps import limit_range_steps
 from kschedctl.advice.new_node_steps import headroom_steps, node_steps
 from kschedctl.advice.pdb_steps import overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.pool_size_steps import pool_size_steps
+from kschedctl.advice.proposed_fixes import proposed_fixes
 from kschedctl.advice.question import FailedSimulation, Failures, PodToFix, QuestionFailures
 from kschedctl.advice.question_steps import (
     autoscale_step,
@@ -31,7 +32,6 @@ from kschedctl.advice.question_steps import (
     binding_mode_steps,
     deadlock_steps,
     pool_selector_steps,
-    resume_steps,
     stale_pod_steps,
     surge_steps,
     uncordon_steps,
@@ -67,7 +67,6 @@ _GENERATORS: Final[tuple[StepGenerator, ...]] = (
     stale_pod_steps,
     old_revision_steps,
     recreate_steps,
-    resume_steps,
     uncordon_steps,
     pool_selector_steps,
     binding_mode_steps,
@@ -106,34 +105,47 @@ class FixSearch:
     def for_question(self, question_failures: QuestionFailures) -> list[Fix]:
         """Return the fixes for all that fails, best first. There are none if the question is too costly to repeat."""
         trials = self.trials
-        simulations = question_failures.simulations
-        if trials.question.find_failures_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
+        is_too_costly = trials.question.find_failures_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS
+        if is_too_costly or question_failures.passes:
             return []
-        if not simulations and not question_failures.refused:
+        if question_failures.options:
             return self._fix_from_options(question_failures.options)
 
-        main_fix = self._with_smallest_quotas(simulations, build_fix(trials, simulations, _GENERATORS))
+        simulations = question_failures.simulations
         blocked_workloads = trials.failures(simulations).blocked.union(question_failures.refused)
         # If only the cluster has recorded a refusal, no trial can show that a fix ends it.
         unverified_workloads = trials.question.recorded_refusals
         fixable_workloads = blocked_workloads - unverified_workloads
-        all_stay_blocked = bool(blocked_workloads) and fixable_workloads <= main_fix.remaining
-        if not main_fix.steps or all_stay_blocked:
-            return []
 
-        fixes = [main_fix]
-        if main_fix.is_complete:
-            fixes += alternative_fixes(trials, simulations, main_fix)
-            reserved_nodes_fix = self._fix_with_reserved_nodes(simulations, main_fix)
-            if reserved_nodes_fix is not None:
-                fixes.insert(0, reserved_nodes_fix)
+        def helps(fix: Fix) -> bool:
+            all_stay_blocked = bool(blocked_workloads) and fixable_workloads <= fix.remaining
+            return bool(fix.steps) and not all_stay_blocked
+
+        fixes = self._generated_fixes(simulations) if simulations or question_failures.refused else []
+        fixes = list(filter(helps, fixes))
+        corrects_mistake = any(fix.is_complete and fix.steps[0].kind in MISTAKE_KINDS for fix in fixes[:1])
+        if not corrects_mistake:
+            trials.allow(MAX_CYCLES)
+            proposed = list(filter(helps, proposed_fixes(trials, simulations, _GENERATORS)))
+            fixes = _proposed_first(proposed, fixes)
+
+        answer = CommandAnswer(passes=not unverified_workloads, remaining=unverified_workloads)
+        return [within(self._ready_for_report(fix, fixable_workloads), answer) for fix in fixes]
+
+    def _generated_fixes(self, simulations: Sequence[FailedSimulation]) -> list[Fix]:
+        """Return the best fix that the generators reach, with its alternatives if it makes the question pass."""
+        main_fix = self._with_smallest_quotas(simulations, build_fix(self.trials, simulations, _GENERATORS))
+        if not main_fix.is_complete:
+            return [main_fix]
+        fixes = [main_fix, *alternative_fixes(self.trials, simulations, main_fix)]
+        reserved_nodes_fix = self._fix_with_reserved_nodes(simulations, main_fix)
+        if reserved_nodes_fix is not None:
+            fixes.insert(0, reserved_nodes_fix)
         if main_fix.harms and main_fix.steps[0].kind is not FixKind.REVERT:
             # Safe fixes that work in every order move ahead of the harmful one.
             fixes.sort(key=lambda fix: fix.risk is not Risk.SAFE or fix.depends_on_order)
         fixes.sort(key=_only_restores_lowered_requests, reverse=True)
-
-        answer = CommandAnswer(passes=not unverified_workloads, remaining=unverified_workloads)
-        return [within(self._ready_for_report(fix, fixable_workloads), answer) for fix in fixes]
+        return fixes
 
     def _with_smallest_quotas(self, simulations: Sequence[FailedSimulation], fix: Fix) -> Fix:
         """Work out the quotas of a fix again, if a later step changes the pods for which they were raised.
@@ -152,12 +164,10 @@ class FixSearch:
         return resized_fix if resized_fix.is_complete else fix
 
     def _fix_from_options(self, options_per_failure: Sequence[Steps]) -> list[Fix]:
-        """Fix failed checks that offer their own steps, by picking one step for each failure.
+        """Fix failed expectations that offer their own steps, by picking one step for each failure.
 
         Return a list with the first combination that makes the question pass, or an empty list.
         """
-        if not options_per_failure:
-            return []
         trials = self.trials
         for steps in islice(product(*options_per_failure), _MAX_OPTION_COMBINATIONS):
             with candidate_errors():
@@ -266,6 +276,17 @@ class FixSearch:
             failures = self.trials.attempt([simulation], ())
             cache[simulation.question] = list(proposals(autoscaler_steps, self.trials, failures)) if failures else []
         return cache.get(simulation.question, [])
+
+
+def _proposed_first(proposed: list[Fix], generated: list[Fix]) -> list[Fix]:
+    """Prefer the fixes that start with a proposal, since they remove the cause and keep what the user has changed."""
+    if complete := [fix for fix in proposed if fix.is_complete]:
+        complete.sort(key=lambda fix: len(fix.steps))
+        undoing = [fix for fix in generated if fix.is_complete and fix.steps[0].kind is FixKind.UNDO]
+        return [*complete, *undoing]
+    if any(fix.is_complete for fix in generated):
+        return generated
+    return proposed[:1] or generated
 
 
 def _without_duplicates(fixes: Sequence[CandidateFix], confirmation: Confirmation) -> list[CandidateFix]:

@@ -21,7 +21,7 @@ from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.harms import gives_way, judged
 from kschedctl.advice.question import FailedSimulation, Failures
 from kschedctl.advice.trials import RUNS_FOR_ORDERS, Trials
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import Steps, highest_risk
 
 _MAX_ROUNDS: Final = 12
@@ -139,6 +139,8 @@ def _drop_unneeded_steps(
     """Return the steps without those that later steps have made unnecessary. The last step is always needed."""
     kept_steps = steps
     for step in steps[:-1]:
+        if step.kind is FixKind.EDIT:
+            continue  # It removes a proven cause. If the question passes without it, that is by chance.
         next_step = kept_steps[kept_steps.index(step) + 1]
         if not step.text and not next_step.text:
             continue  # Steps without a text add nodes, and the second adds only the nodes that the first lacked.

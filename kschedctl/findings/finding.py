@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.errors import Place
 from kschedctl.findings.wording import titles_of
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import Stage
@@ -93,6 +94,7 @@ class CheckDefinition(Struct, frozen=True):
         evidence: Iterable[str] = (),
         commands: Iterable[str] = (),
         follows_state: bool = False,
+        proposals: Iterable[Proposal] = (),
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
@@ -116,6 +118,7 @@ class CheckDefinition(Struct, frozen=True):
             tuple(commands),
             asides=asides,
             follows_state=follows_state,
+            proposals=tuple(proposals),
         )
 
 
@@ -138,6 +141,7 @@ class Finding(Struct, frozen=True):
         asides: The sentences of the evidence that only repeat `message`. The default view leaves them out.
         alternative: Replaces the check's `alternative`.
         follows_state: Whether a headline says what happens to the blocked workload before it gives `message`.
+        proposals: Alternative changes that may remove it. `next_step` is shown only if none passes its test.
     """
 
     check: CheckDefinition
@@ -155,6 +159,7 @@ class Finding(Struct, frozen=True):
     asides: tuple[str, ...] = ()
     alternative: str = ""
     follows_state: bool = False
+    proposals: tuple[Proposal, ...] = ()
 
     @property
     def full_message(self) -> str:

@@ -11,27 +11,34 @@ from typing import Any, Final, NamedTuple
 from kschedctl.admission.sysctls import dotted_sysctl, host_namespace_field, safe_sysctls
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.json_patch import remove_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.kubelet_rejections import KUBELET_REJECTIONS
 from kschedctl.simulation.records import created_after
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import Workload
+from kschedctl.whatif.template_proposals import template_proposals
+from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import REVISION_LABEL
 from kschedctl.workloads.workload import is_status_outdated, pod_template
 
 
 class KubeletDemand(NamedTuple):
-    """A setting as a noun phrase, a sentence on when it fails, the step, and whether it fails on every node."""
+    """A setting as a noun phrase, a sentence on when it fails, the step, and whether it fails on every node.
+
+    `sysctl` is the name of the sysctl, if the setting is one.
+    """
 
     setting: str
     rule: str
     next_step: str
     always_fails: bool = False
+    sysctl: str = ""
 
 
 _STRICT_GROUPS: Final = KubeletDemand(
@@ -77,13 +84,33 @@ def _sysctl_demand(name: str) -> KubeletDemand:
     if host_namespace_field(name):
         rule = "A kubelet rejects such pods with SysctlForbidden, unless it is configured to allow that sysctl."
         step = f"Remove {name} from securityContext.sysctls, or list it in the kubelets' allowedUnsafeSysctls"
-        return KubeletDemand(f"the unsafe sysctl {name}", rule, step)
+        return KubeletDemand(f"the unsafe sysctl {name}", rule, step, sysctl=name)
     return KubeletDemand(
         f"the node-level sysctl {name}",
         "The pods fail with SysctlForbidden, and allowedUnsafeSysctls accepts only namespaced sysctls.",
         f"Remove {name} from securityContext.sysctls, and set it in the nodes' operating system",
         always_fails=True,
+        sysctl=name,
     )
+
+
+def sysctl_removal(key: WorkloadKey, template: Mapping[str, Any], name: str) -> list[Proposal]:
+    """Propose to remove a sysctl from a workload, if its `template` has one of that name."""
+    pod_context = Field("", template).at("spec.securityContext")
+    names = [dotted_sysctl(sysctl["name"].text) for sysctl in pod_context["sysctls"].items]
+    if name not in names:
+        return []
+    consequence = "If the pods need it, first set it in the nodes' operating system."
+    if host_namespace_field(name):
+        consequence = "If the pods need it, list it in the kubelets' allowedUnsafeSysctls instead."
+    # The edit leaves no empty list or mapping behind.
+    if len(names) > 1:
+        removal = remove_op("spec", "securityContext", "sysctls", names.index(name))
+    elif len(pod_context.mapping) > 1:
+        removal = remove_op("spec", "securityContext", "sysctls")
+    else:
+        removal = remove_op("spec", "securityContext")
+    return template_proposals(key, f"Remove the sysctl {name}", consequence, removal)
 
 
 def proven_pools(store: Store, workloads: list[Workload], minor: int) -> dict[KubeletDemand, set[str | None]]:

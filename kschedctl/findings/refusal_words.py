@@ -12,7 +12,7 @@ from kschedctl.admission.rejection import AdmissionRejection, LimitBreach, RuleV
 from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
@@ -88,12 +88,17 @@ def uses_missing(workloads: Sequence[WorkloadKey], missing: WorkloadKey) -> str:
     return f"{titles_of(workloads)} {verb} {missing.kind} {missing.name}, which does not exist"
 
 
+def _short_path(violation: RuleViolation) -> str:
+    """Return the path of the field at fault, without the way to the pod template."""
+    return violation.path.rpartition("template.spec.")[2]
+
+
 def _rejected(refusal: Refusal) -> Wording:
     first = refusal.first
     message = f"the API server {refusal.rejects} {refusal.target}"
     if first.flaw:
         return Wording(f"{message}: it {first.flaw}", (as_sentence(first.origin), refusal.quoted))
-    field = first.path.removeprefix("spec.template.spec.")
+    field = _short_path(first)
     if first.is_immutable and field:
         message += f", because its {field} field is immutable"
     elif first.culprit and field:
@@ -102,6 +107,13 @@ def _rejected(refusal: Refusal) -> Wording:
         message = f"{title_of(refusal.culprit)} {refusal.rejects} {refusal.target}"
     elif field:
         message += f" for an invalid {field}"
+    other_fields = list(
+        dict.fromkeys(path for path in map(_short_path, refusal.violations) if path not in ("", field))
+    )
+    if other_fields and len(refusal.errors) > 2 * MAX_CLAUSE:  # All errors would push their edits off the screen.
+        first_error = refusal._replace(violations=[first]).quoted
+        further_errors = f"There are further errors in {format_names(other_fields, 4)}."
+        return Wording(message, (first_error, further_errors, refusal.quoted), asides=(refusal.quoted,))
     # The API server's usual error for an immutable field says no more than the message.
     is_repeated = first.is_immutable and field and refusal.errors.endswith(": field is immutable")
     return Wording(message, (refusal.quoted,), asides=(refusal.quoted,) if is_repeated else ())

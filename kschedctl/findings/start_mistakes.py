@@ -10,9 +10,10 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
+from kschedctl.admission.rejection import FieldEdit
 from kschedctl.admission.validation.field import Field
+from kschedctl.admission.validation.resources import MIN_MEMORY_LIMIT
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.sidecar_injectors import injector_of
 
 # The grammar of github.com/distribution/reference, with which the kubelet parses image names.
@@ -25,8 +26,7 @@ _IMAGE_NAME: Final = re.compile(
 )
 _PLACEHOLDER: Final = re.compile(r"[$%<{]|^ko://|^_$|(?<![a-zA-Z])[A-Z]{3}")
 """What a pipeline may still replace: a variable, a word in capitals, or the notation of ko or of an image trigger."""
-_MIN_MEMORY_LIMIT: Final = parse_quantity("1Mi")
-"""A container runtime needs more than this to start any process."""
+_LACKS_UNIT: Final = re.compile(r"(\d+)m?")
 _PROBES_FOR_READINESS: Final = ("startupProbe", "readinessProbe")
 """The kubelet ignores a probe that it cannot run. Only these two must pass before a container is ready."""
 
@@ -40,6 +40,7 @@ class StartMistake(NamedTuple):
         effect: A sentence on what happens to the pod.
         next_step: How to correct the field.
         is_certain: False if the value looks like a placeholder, which may be replaced before the manifest is applied.
+        edits: The edits that together correct the mistake, if the intended value is evident.
     """
 
     field: Field
@@ -47,6 +48,7 @@ class StartMistake(NamedTuple):
     effect: str
     next_step: str
     is_certain: bool = True
+    edits: tuple[FieldEdit, ...] = ()
 
 
 def start_mistakes(
@@ -91,16 +93,26 @@ def _invalid_image(image: Field) -> Iterator[StartMistake]:
 
 def _tiny_memory_limit(container: Field) -> Iterator[StartMistake]:
     limit = container.at("resources.limits.memory")
-    if limit.quantity.is_zero or limit.quantity >= _MIN_MEMORY_LIMIT:
+    if limit.quantity.is_zero or limit.quantity >= MIN_MEMORY_LIMIT:
         return
     written = str(limit.value)
-    amount = re.fullmatch(r"(\d+)m?", written)
+    amount = _LACKS_UNIT.fullmatch(written)
+    request = container.at("resources.requests.memory")
+    edits = [*_in_mebibytes(limit, "limit"), *_in_mebibytes(request, "request")] if amount else []
     yield StartMistake(
         limit,
         f"limits the memory of container {container['name'].text} to {written}, which is less than 1Mi",
         "No container starts in so little memory. An amount without a unit is in bytes, and m means thousandths.",
         f"Correct the unit of the memory limit, probably to {amount[1]}Mi" if amount else "Correct the memory limit",
+        edits=tuple(edits),
     )
+
+
+def _in_mebibytes(memory: Field, noun: str) -> Iterator[FieldEdit]:
+    """Yield the edit that gives a tiny memory request or limit the unit Mi."""
+    amount = _LACKS_UNIT.fullmatch(str(memory.value))
+    if amount and not memory.quantity.is_zero and memory.quantity < MIN_MEMORY_LIMIT:
+        yield FieldEdit(f"Change the memory {noun} to {amount[1]}Mi", memory.path, f"{amount[1]}Mi")
 
 
 def _wrong_volume_modes(container: Field, volume_mode_of: Callable[[str], str | None]) -> Iterator[StartMistake]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.release_requests import ReleaseAdmission
 from kschedctl.apiserver.request import AdmissionResponse
@@ -25,10 +26,12 @@ from kschedctl.findings.unread_kinds import (
     why_rejected,
     why_unschedulable,
 )
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import StorageClass
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
@@ -256,6 +259,12 @@ class CreatedPods(Subject, frozen=True):
         """See `Subject.has_notes`."""
         return not self.is_trial
 
+    def workload_of(self, pod: AdmittedPod) -> WorkloadKey:
+        """Return the topmost owner of one of the pods."""
+        if self.simulator is not None and pod.source is not None:
+            return self.simulator.api_state.workload_of(pod.source)
+        return root_owner(pod.source or pod, self.session.cluster.objects)
+
 
 class SinglePod(Subject, frozen=True):
     """A pod that was evaluated alone. The cluster must not have changed since.
@@ -367,16 +376,24 @@ class SettledCluster(Subject, frozen=True):
             causes |= {pod.name: self.cluster.why_no_nodes for pod in pods_that_need_nodes(tracked_pods, stalled)}
         return causes
 
+    def _prepared_for_release(self) -> Iterator[TopLevel]:
+        """Yield what changes provide for the release, and so before it: new Namespaces and expandable classes."""
+        objects = self.result.api_state
+        yield from (
+            namespace for namespace in objects.all(Namespace) if not objects.loaded.find(Namespace, namespace.name)
+        )
+        yield from (
+            storage_class for storage_class in objects.all(StorageClass) if storage_class.allow_volume_expansion
+        )
+
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
         result = self.result
         spec = self.result.spec
         extra_scope = self.further
         if self.release is not None:
-            # A change that lets a StorageClass expand volumes is made for the release's PVCs, and so before it.
-            classes = result.api_state.all(StorageClass) if spec.changes else ()
-            expanding = [storage_class for storage_class in classes if storage_class.allow_volume_expansion]
-            yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned, expanding)
+            prepared = list(self._prepared_for_release()) if spec.changes else []
+            yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned, prepared)
         from kschedctl.whatif.changes.changes import DrainNodes, EvictPod, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 

@@ -67,6 +67,28 @@ def add_with_parents(document: Any, value: Any, *path_tokens: str | int) -> Oper
     return add_op(value, *path_tokens)
 
 
+def fitted_patch(document: Any, operations: Iterable[Operation]) -> list[Operation]:
+    """Adapt operations that were written without sight of a document, so that they apply to it.
+
+    An `add` creates only the parents that are missing, because adding one that exists would overwrite its other
+    fields. An operation is dropped if the document lacks its field, or for an `add`, a list entry on the way there.
+    """
+    fitted = []
+    for operation in operations:
+        tokens = pointer_tokens(operation["path"])
+        if operation["op"] == "add":
+            entries = (tokens[: depth + 1] for depth, token in enumerate(tokens[:-1]) if isinstance(token, int))
+            if any(value_at(document, pointer(*entry)) is None for entry in entries):
+                continue
+            value = operation["value"]
+            operation = add_with_parents(document, list(value) if isinstance(value, tuple) else value, *tokens)
+        elif value_at(document, operation["path"]) is None:
+            continue
+        fitted.append(operation)
+        document = apply_patch(document, [operation])
+    return fitted
+
+
 def add_labels(obj: KubeObject, labels: Mapping[str, str]) -> tuple[Operation, ...]:
     """Return the operations that set some labels of an object."""
     return tuple(merge_add(to_document(obj), add_op(dict(labels), "metadata", "labels")))

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.operations.doubt_fixes import fixable_doubt, fixes_for_doubt
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
@@ -53,6 +54,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
         final_session: The cluster in which those are blocked, if it is not that of `result`.
         run_inspected: Repeats `main` in another session, for a preview of what node autoscalers would do.
         ask_again: Runs the whole command with other changes. Set it if the answer takes more than `main`.
+        repeat: Does the same for a command whose answer is that of `main`. It serves to test the fix for a doubt.
         supplies_nodes: Whether the command chooses new nodes itself, so that only a wrong setting needs a fix.
         wants_fixes: Whether to search for fixes. By default, a blocked workload or a refused field starts a search.
     """
@@ -66,6 +68,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
     final_session: Session | None = None
     run_inspected: Callable[[Session], SimulationResult] | None = None
     ask_again: Callable[[PreparedSimulation], DiagnosedReport] | None = None
+    repeat: Callable[[PreparedSimulation], DiagnosedReport] | None = None
     supplies_nodes: bool = False
     wants_fixes: bool | None = None
 
@@ -168,6 +171,11 @@ class DiagnosedQuestion(Generic[ReportT]):
             else:
                 fixes = self._fixes_asked_again(prepared, question.ask_again)
             report = with_fixes(report, fixes) if fixes else report
+        elif (repeat := question.repeat) and not report.fixes and (doubt := fixable_doubt(report)):
+            from kschedctl.reports.compat_keys import with_fixes
+
+            fixes = fixes_for_doubt(doubt, prepared, lambda changes: repeat(prepared.for_trial_of(changes)))
+            report = with_fixes(report, fixes)
         return cast("ReportT", report)
 
     def _wants_fixes(self) -> bool:
@@ -178,7 +186,7 @@ class DiagnosedQuestion(Generic[ReportT]):
             return question.wants_fixes
         causes = [entry.cause.type for entry in self.report.blocked_workloads]
         if not causes:  # a refused object without pods, such as a PVC, may still name a field to change
-            return any(caveat.blocks and caveat.settings for caveat in self.report.all_caveats())
+            return any(caveat.blocks and caveat.suggests_changes for caveat in self.report.all_caveats())
         return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
 
     def _advice(self, prepared: PreparedSimulation) -> Advice:

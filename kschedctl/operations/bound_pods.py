@@ -21,7 +21,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
-from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, StartRule
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.slow_starts import slow_pod_wording
@@ -32,6 +32,7 @@ from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
 from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
 
+_FIXABLE_RULES: Final = (OLD_REVISION, MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE)
 _MAX_SEARCHES: Final = 5
 
 
@@ -43,16 +44,18 @@ class StartFixes:
         self._searches_left = _MAX_SEARCHES if cluster.options.fixes else 0
 
     def of(self, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
-        """Return the deletion of a pod that is stuck at an old revision, or what frees a volume."""
-        if reason.rule not in (OLD_REVISION, MULTI_ATTACH_RULE) or reason.blocker is None or not self._searches_left:
+        """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
+        if reason.rule not in _FIXABLE_RULES or reason.blocker is None or not self._searches_left:
             return []
         from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
-        from kschedctl.operations.root_fixes import fixes_by_deletion
+        from kschedctl.operations.root_fixes import fixes_by_deletion, fixes_in_template
         from kschedctl.reports.suggest.build import fix_report
 
         self._searches_left -= 1
         if reason.rule == OLD_REVISION:
             return fixes_by_deletion(self._cluster, workload, reason.blocker, reason.next_step)
+        if reason.rule == UNBOUND_CLAIM_RULE:
+            return fixes_in_template(self._cluster, workload, reason)
         return [fix_report(fix) for fix in fixes_for_all(self._cluster, (), [workload]) if fix.is_complete]
 
 

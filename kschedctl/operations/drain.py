@@ -175,6 +175,7 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         result=result,
         order_trials=[main],
         run_inspected=lambda session: run_drain(session)[0],
+        repeat=lambda changed: _drain(changed, question),
         # A surge that works fixes the whole upgrade, and other fixes only one step.
         wants_fixes=None if result.succeeds else smallest_surge is None,
     )

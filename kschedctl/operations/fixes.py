@@ -8,7 +8,6 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.advice.admission_steps import switch_steps
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.definitions import Definitions
@@ -20,7 +19,9 @@ from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
+from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.mismatch import Mismatch
+from kschedctl.objects.proposal import Proposal
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import PreparedSimulation
@@ -65,8 +66,9 @@ def whole_question(
     main: Question,
     find_failures: FailureFinder,
     base: ManifestSet | None = None,
+    counts_blocker: Callable[[Caveat], bool] = lambda _: True,
 ) -> WholeQuestion:
-    """Describe a question whose `main` simulation gave `first`, which was inspected."""
+    """Describe a question whose `main` simulation gave `first`, which was inspected. See `Advice` for the rest."""
     admission = FixAdmission(cluster.session, release, first.api_state, cluster.pod_templates)
     definitions = Definitions(release, first.api_state.loaded, base, admission)
     blocked_pods = dict[WorkloadKey, PodToFix | None]()
@@ -75,6 +77,10 @@ def whole_question(
         if pod.workload not in blocked_pods:
             blocked_pods[pod.workload] = blocked_at_end(cluster, definitions, result, pod, has_trials=has_trials)
         return blocked_pods[pod.workload]
+
+    def proposals_of_blockers(result: SimulationResult, inputs: TrialInputs) -> list[list[Proposal]]:
+        caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
+        return [caveat.proposals for caveat in caveats if caveat.blocks and counts_blocker(caveat)]
 
     causes = {pod.workload: pod for pod in reversed(first.pending)}
     return WholeQuestion(
@@ -86,6 +92,7 @@ def whole_question(
         pod_templates=cluster.pod_templates,
         find_failures=find_failures,
         blocked_pod=blocked_pod,
+        proposals_of_blockers=proposals_of_blockers,
         misconfigured=frozenset(key for key, pod in causes.items() if _is_misconfigured(pod)),
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
@@ -115,11 +122,10 @@ def failures_of_checks(
     refused = {
         WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
-        if blocker.stage and blocker.settings
+        if blocker.stage and blocker.suggests_changes
         for title in blocker.workloads
     }
-    options = [tuple(switch_steps(blocker.settings)) for blocker in blockers]
-    return QuestionFailures(is_blocked=is_blocked or bool(blockers), refused=refused, options=options)
+    return QuestionFailures(is_blocked=is_blocked or bool(blockers), refused=refused)
 
 
 def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
@@ -147,6 +153,7 @@ class Advice:
         find_failures_cycles: The scheduling cycles that `find_failures` takes.
         base: The base revision of the release.
         later_trials: What the default `find_failures` also requires to succeed, such as the loss of a node.
+        counts_blocker: Selects the blockers that a fix must remove, and whose proposals are therefore tested.
     """
 
     def __init__(
@@ -159,6 +166,7 @@ class Advice:
         find_failures_cycles: int = 0,
         base: ManifestSet | None = None,
         later_trials: Sequence[Question] = (),
+        counts_blocker: Callable[[Caveat], bool] = lambda _: True,
     ) -> None:
         self._later_simulations = [FailedSimulation(trial) for trial in later_trials]
         self._prepared = prepared
@@ -166,7 +174,7 @@ class Advice:
         self._main_simulation = FailedSimulation(main)
         cluster = prepared.cluster
         question = whole_question(
-            cluster, prepared.release, options, first, main, find_failures or self._find_failures, base
+            cluster, prepared.release, options, first, main, find_failures or self._find_failures, base, counts_blocker
         )
         self._trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
         # A replay has its own order of events, and extenders would get new calls.

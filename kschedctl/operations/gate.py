@@ -11,17 +11,19 @@ The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` pr
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from io import BytesIO
 from os.path import abspath
 from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.advice.fix import Fix
 from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.doubt_fixes import fixable_doubt, fixes_for_doubt
 from kschedctl.operations.gate_scenario import ScenarioRun, run_scenario
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scheduler import scheduler_of
@@ -32,10 +34,12 @@ from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.gate.build import gate_report, scenario_error_result
 from kschedctl.reports.gate.model import Gate
+from kschedctl.reports.model import SchedulerSummary
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.content import STDIN
+from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, default_scenario, load_scenarios
 
@@ -95,6 +99,7 @@ def gate(
     _check_arguments(files, manifests, base, shared)
     scenarios = load_scenarios(files, stdin) if files else [_default_scenario(shared, ignore_pending=ignore_pending)]
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
+    pipes = _BufferedPipes()
     unused_paths = _unused_paths(manifests, scenarios)
 
     def run(scenario: Scenario, fix: Sequence[Change] | None = None) -> ScenarioRun:
@@ -103,8 +108,8 @@ def gate(
             namespace = scenario.namespace or shared.namespace
             effective = replace(
                 _with_modes(scenario, fail_mode, rollout, namespace),
-                manifests=scenario.manifests or tuple(manifests),
-                base=scenario.base or (() if scenario.manifests else tuple(base)),
+                manifests=pipes.rereadable(scenario.manifests or manifests),
+                base=pipes.rereadable(scenario.base or (() if scenario.manifests else base)),
                 namespace=namespace,
                 ignore_pending=ignore_pending or scenario.ignore_pending,
             )
@@ -132,12 +137,18 @@ def gate(
         )
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
-    return gate_report(
-        [scenario_run.report for scenario_run in runs],
-        scheduler_summary(scheduler, options, None),
-        fixes=fixes,
-        blocked=merged_entries(scenario_run.blocked for scenario_run in runs),
-    )
+    report_of = partial(_report_of, scheduler_summary(scheduler, options, None))
+    report = report_of(runs, fixes)
+    if (doubt := fixable_doubt(report)) is None:
+        return report
+    prepared = next(each.prepared for each in runs if each.prepared and doubt in each.report.caveats)
+    fixes = fixes_for_doubt(doubt, prepared, lambda changes: report_of([run(each, changes) for each in scenarios]))
+    return report_of(runs, fixes)
+
+
+def _report_of(scheduler: SchedulerSummary, runs: Sequence[ScenarioRun], fixes: Sequence[Fix] = ()) -> Gate:
+    blocked = merged_entries(scenario_run.blocked for scenario_run in runs)
+    return gate_report([scenario_run.report for scenario_run in runs], scheduler, fixes=fixes, blocked=blocked)
 
 
 def _check_arguments(
@@ -198,6 +209,20 @@ def with_scenario_autoscaling(cluster: Cluster, autoscaling_overrides: ScenarioA
     return cluster.with_autoscaling(
         enabled, instance_types=autoscaling_overrides.instance_types, node_groups=autoscaling_overrides.node_groups
     )
+
+
+class _BufferedPipes:
+    """Buffers pipes, as from `-f <(helm template .)`, since each scenario and each test of a fix reads them again."""
+
+    def __init__(self) -> None:
+        self._buffered: dict[str, str] = {}
+
+    def rereadable(self, paths: Sequence[str]) -> tuple[str, ...]:
+        """Return the paths, with the content of each pipe attached."""
+        for path in paths:
+            if path != STDIN and path not in self._buffered and (buffered := rereadable(path, None)) is not path:
+                self._buffered[path] = buffered
+        return tuple(self._buffered.get(path, path) for path in paths)
 
 
 class _BufferedStream:

@@ -17,6 +17,7 @@ from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.gate_baseline import Baseline, optional_check
 from kschedctl.operations.gate_revisions import Revisions, read_revisions
 from kschedctl.operations.gate_sources import repository_sources
+from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.simulate import (
     SimulationQuestion,
@@ -49,11 +50,15 @@ if TYPE_CHECKING:
 
 
 class ScenarioRun(Struct, frozen=True):
-    """A scenario's report, and the fixes and blocked workloads that it adds to the whole gate."""
+    """A scenario's report, and the fixes and blocked workloads that it adds to the whole gate.
+
+    `prepared` has its cluster and release, unless they could not be read.
+    """
 
     report: ScenarioResult
     fixes: Sequence[Fix] = ()
     blocked: Sequence[Blocked] = ()
+    prepared: PreparedSimulation | None = None
 
 
 class _Evaluation(Struct, frozen=True):
@@ -103,7 +108,8 @@ def run_scenario(
     report = scenario_report(
         scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact, repository_sources=sources
     )
-    return ScenarioRun(report, [replace(fix, scenario=scenario.name) for fix in diagnosis.fixes], diagnosis.blocked)
+    fixes = [replace(fix, scenario=scenario.name) for fix in diagnosis.fixes]
+    return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
 
 
 def diagnose_scenario(scenario: Scenario, baseline: Baseline) -> ScenarioDiagnosis:
@@ -231,8 +237,8 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
         baseline = replace(baseline, cluster=since.cluster)
     simulation = replace(verdict.simulation, cluster=summary)
     fixes: list[Fix] = []
-    has_settings = any(blocker.settings for blocker in verdict.blockers)
-    if cluster.options.fixes and (blocked or has_settings or not verdict.meets_expectations):
+    suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
+    if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note, without_failed_advice
 
         blockers = [caveat for caveat in summary.caveats if caveat.blocks]

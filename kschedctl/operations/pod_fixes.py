@@ -163,9 +163,12 @@ class _Asked(Struct, frozen=True, dict=True):
         """Return the findings about the `refused` workloads, because only a check reproduces some refusals."""
         if not self.refused:
             return []
-        names = set(map(str, self.refused))
         caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, release))
-        return [caveat for caveat in caveats if not names.isdisjoint(caveat.workloads)]
+        return list(filter(self.is_about_refused, caveats))
+
+    def is_about_refused(self, caveat: Caveat) -> bool:
+        """Return whether a finding blocks one of the `refused` workloads."""
+        return any(str(key) in caveat.workloads for key in self.refused)
 
     def refused_only_on_record(self, result: SimulationResult) -> frozenset[WorkloadKey]:
         """Return the `refused` workloads whose refusal neither the simulation nor a check reproduces.
@@ -304,7 +307,13 @@ def fixes_for_all(
 
             cluster = with_shared_restorations(cluster, first)
         question = whole_question(
-            cluster, asked.release, options, first, asked.simulation.question, asked.find_failures
+            cluster,
+            asked.release,
+            options,
+            first,
+            asked.simulation.question,
+            asked.find_failures,
+            counts_blocker=asked.is_about_refused,
         )
         question = replace(question, applies=asked.applies, recorded_refusals=asked.refused_only_on_record(first))
         trials = Trials(question, len(first.tasks), first)

@@ -110,7 +110,16 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
     find_failures_cycles = _disruption_count(group, kind) * len(first.tasks)
-    return Advice(prepared, prepared.scheduling, first, main.question, find_failures, find_failures_cycles).fixes
+    advice = Advice(
+        prepared,
+        prepared.scheduling,
+        first,
+        main.question,
+        find_failures,
+        find_failures_cycles,
+        counts_blocker=lambda blocker: not keys.isdisjoint(map(WorkloadKey.parse, blocker.workloads)),
+    )
+    return advice.fixes
 
 
 def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:

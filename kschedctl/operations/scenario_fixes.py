@@ -109,6 +109,7 @@ def scenario_advice(
         find_failures,
         find_failures_cycles,
         baseline.base,
+        counts_blocker=lambda blocker: blocker not in excused,
     )
 
 

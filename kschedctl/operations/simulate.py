@@ -167,6 +167,10 @@ def _diagnose(
         summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
         return replace(report, cluster=summary, notes=notes, background_notes=background_notes)
 
+    def repeat(changed: PreparedSimulation) -> Simulation:
+        changed_question = replace(question, changes=changed.options.changes, change_texts=None)
+        return simulate_with_report(changed.cluster, changed_question, changed.release).report
+
     main = Question(simulate_and_resume)
     simulated = SimulatedQuestion(
         spec=spec,
@@ -174,6 +178,7 @@ def _diagnose(
         result=result,
         order_trials=[main] if repeats else [],
         run_inspected=lambda session: run_plan(session, options, spec),
+        repeat=None if spec.replay else repeat,  # The arrivals of a replay may have come from stdin.
         wants_fixes=None if result.succeeds else True,
     )
     diagnosis = DiagnosedQuestion(prepared, simulated, build_report)

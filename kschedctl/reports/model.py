@@ -9,6 +9,7 @@ from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import Place
 from kschedctl.findings.finding import Prominence
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
@@ -81,6 +82,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     asks_for_edit: Annotated[bool, doc("Whether `nextStep` edits `source`, and `commands` only show the rule.")] = (
         False
     )
+    proposals: Annotated[list[Proposal], doc("Alternatives for the search to test. Apply only `fixes`.")] = []
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.
@@ -99,6 +101,11 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     def is_open(self) -> bool:
         """Whether it keeps the verdict from being yes without making it no."""
         return self.weight == "unknown" and not self.accepted
+
+    @property
+    def suggests_changes(self) -> bool:
+        """Whether it gives the search for fixes something to start from."""
+        return bool(self.settings or self.proposals)
 
     @property
     def voids_pass(self) -> bool:
@@ -191,6 +198,11 @@ class ChainRoot(ReportObject, frozen=True, kw_only=True):
     links: Annotated[list[ChainLink], doc("The way there.")]
     cause: Annotated[BlockedCause | None, doc("Its cause. Null in reports before 0.9.")] = None
     stage: Annotated[StageName | None, doc("Where it stops, if that is known.")] = None
+
+    @property
+    def is_cycle(self) -> bool:
+        """Whether the chain leads back to this workload."""
+        return self.code == "Cycle"
 
 
 class Blocked(ReportObject, frozen=True, kw_only=True):

@@ -75,6 +75,7 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         asides=list(finding.asides),
         alternative=finding.alternative or finding.check.alternative,
         follows_state=finding.follows_state,
+        proposals=[] if is_note else list(finding.proposals),
         asks_for_edit=finding.check.asks_for_edit,
         may_change_answer=not is_note,
         weight=finding.weight.value,

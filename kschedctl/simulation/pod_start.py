@@ -36,6 +36,7 @@ from kschedctl.simulation.start_wording import attached_elsewhere_wording, joini
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready, revision_of
 
+UNBOUND_CLAIM_RULE: Final = "pvc-never-bound"
 MULTI_ATTACH_RULE: Final = "multi-attach"
 
 
@@ -186,7 +187,7 @@ def _unbound_claim_reason(pod: Pod, claim: str) -> BlockReason:
         WorkloadKey("PersistentVolumeClaim", pod.namespace, claim),
         wording.reason,
         settings=(Setting(path="/spec/nodeName", value=pod.spec.node_name),),
-        rule="pvc-never-bound",
+        rule=UNBOUND_CLAIM_RULE,
         wording=wording,
     )
 

@@ -86,7 +86,10 @@ def joining_advice(conflict: AttachConflict) -> str:
     holder = conflict.holder.pod
     if pod.metadata.controller is not None and pod.metadata.controller == holder.metadata.controller:
         return ""
-    advice = f"Run the pod next to {conflict.holder.full_name} with a required pod affinity on kubernetes.io/hostname"
+    advice = (
+        f"Let the pod use node {conflict.holder_node}, and keep it next to {conflict.holder.full_name} "
+        "with a required pod affinity"
+    )
     # Admission gives every pod tolerations with a time limit, which open no node to it.
     lasting = (toleration for toleration in holder.spec.tolerations if toleration.toleration_seconds is None)
     if any(toleration not in pod.spec.tolerations for toleration in lasting):

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
 
 from msgspec import Struct
 
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS, HorizontalPodAutoscaler, ScaledObject
 from kschedctl.products.scaling_annotations import FORCED_ACTIVATION, PAUSED, PAUSED_SCALE_IN, PAUSED_SCALE_OUT
 from kschedctl.workloads.workload import WorkloadKey, workload_key
@@ -53,6 +56,17 @@ class ReplicaBounds(Struct, frozen=True):
     def is_active(self, replicas: int) -> bool:
         """Return whether load can change this count."""
         return not self.paused and (replicas > 0 or self.scales_from_zero)
+
+    def field_of(self, bound: Literal["min", "max"]) -> str:
+        """Return the field in the autoscaler's spec that sets a bound."""
+        return f"{bound}ReplicaCount" if isinstance(self.source, ScaledObject) else f"{bound}Replicas"
+
+    def raised(self, bound: Literal["min", "max"], replicas: int) -> Proposal:
+        """Return the proposal to raise a bound."""
+        key = workload_key(self.source)
+        patch = ProposedPatch.of(key, add_op(replicas, "spec", self.field_of(bound)))
+        instruction = f"Raise {self.field_of(bound)} of {key.in_words} to {replicas}"
+        return Proposal(instruction, "The application must support that many replicas.", [patch], names_object=True)
 
     def __str__(self) -> str:
         default_note = ", KEDA's default maximum" if self.has_default_maximum else ""

@@ -270,7 +270,7 @@ def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, value
 
     fixes, _ = fixes_and_screen(Case("simulate", [m.node("a1")], release))
 
-    assert [written_values(fix) for fix in fixes if fix["kinds"] == ["setting"]] == values
+    assert [written_values(fix) for fix in fixes if fix["kinds"] == ["edit"]] == values
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ def validate_claim_template(template: Field, gates: AdmissionGates) -> Problems:
     yield from validate_labels(metadata["labels"], gates)
     for field_name in _FORBIDDEN_METADATA_FIELDS:
         if metadata[field_name].value:
-            yield metadata[_ERROR_PATH_SPELLINGS.get(field_name, field_name)].forbidden("cannot be set")
+            yield metadata[_ERROR_PATH_SPELLINGS.get(field_name, field_name)].must_be_unset("cannot be set")
     yield from validate_claim_spec(template["spec"], gates)
 
 
@@ -62,7 +62,7 @@ def _validate_storage(spec: Field) -> Problems:
     if not storage_request.is_set:
         yield error_field.required()
     elif storage_request.quantity <= ZERO:
-        yield error_field.invalid_value(str(storage_request.quantity), "must be greater than zero")
+        yield error_field.with_value(str(storage_request.quantity)).must_be("greater than zero")
 
 
 def _validate_data_sources(spec: Field) -> Problems:

@@ -81,7 +81,7 @@ def validate_init_containers(pod_context: PodValidationContext) -> Problems:
         else:
             for name in ("lifecycle", *PROBES):
                 if container[name].is_set:
-                    yield container[name].forbidden(_SIDECAR_ONLY_MESSAGE)
+                    yield container[name].must_be_unset(_SIDECAR_ONLY_MESSAGE)
         yield from validate_init_container_resizes(container, pod_context.gates)
 
 
@@ -103,11 +103,11 @@ def validate_ephemeral_containers(pod_context: PodValidationContext) -> Problems
             yield target_container.not_found()
         for name in _FORBIDDEN_EPHEMERAL_FIELDS:
             if container[name].value or (container[name].is_set and name not in _EMPTY_IS_ABSENT):
-                yield container[name].forbidden("cannot be set for an Ephemeral Container")
+                yield container[name].must_be_unset("cannot be set for an Ephemeral Container")
         for mount in container["volumeMounts"].items:
             for name in ("subPath", "subPathExpr"):
                 if mount[name].text:
-                    yield mount[name].forbidden("cannot be set for an Ephemeral Container")
+                    yield mount[name].must_be_unset("cannot be set for an Ephemeral Container")
 
 
 def validate_image(container: Field) -> Problems:

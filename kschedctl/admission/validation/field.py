@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.rejection import FieldEdit, FieldProblem
 from kschedctl.objects import field_errors
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
@@ -17,9 +17,8 @@ from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quan
 Problems = Iterator[FieldProblem]
 
 _MAX_CHOICES: Final = 5
-_FORBIDS_WHOLE_FIELD: Final = re.compile(r"(cannot|may not|may only) be (set|specified)|not (allowed|Supported)")
-"""The API server also calls a wrong value or a wrong combination of fields forbidden."""
-_STATES_BOUND: Final = re.compile(r"must be ((?:greater|less|no more|between) .*)")
+_MAX_ALTERNATIVE_VALUES: Final = 2
+_MIN_SIMILARITY: Final = 0.8
 
 
 class Field(Struct):
@@ -124,15 +123,41 @@ class Field(Struct):
         values = [choice or '""' for choice in choices]
         return f"Set {self._short_path} to {join_with_or(values)}" if values else f"Set {self._short_path}"
 
+    def edit_to(self, value: str | int) -> FieldEdit:
+        """Return the edit that sets this field."""
+        return FieldEdit(f"Set {self._short_path} to {value}", self.path, value, is_new=not self.is_set)
+
+    def removal(self) -> FieldEdit:
+        """Return the edit that removes this field."""
+        return FieldEdit(f"Remove {self._short_path}", self.path)
+
+    def _edits_to_choose(self, choices: Sequence[str]) -> tuple[FieldEdit, ...]:
+        """Return the edit that corrects a misspelled choice, or else one for each choice if there are very few."""
+        from difflib import get_close_matches  # only an invalid manifest needs it
+
+        choice_by_lowercase = {choice.lower(): choice for choice in choices if choice}
+        if closest := get_close_matches(self.text.lower(), choice_by_lowercase, n=1, cutoff=_MIN_SIMILARITY):
+            return (self.edit_to(choice_by_lowercase[closest[0]]),)
+        if len(choices) > _MAX_ALTERNATIVE_VALUES:
+            return ()
+        return tuple(map(self.edit_to, choice_by_lowercase.values()))
+
+    def _asking_to_choose(self, message: str, choices: Sequence[str]) -> FieldProblem:
+        correction = self._instruction_to_choose(choices)
+        return FieldProblem(self.path, message, correction=correction, edits=self._edits_to_choose(choices))
+
     def required(self, error_detail: str = "", choices: Sequence[str] = ()) -> FieldProblem:
         """Return a `Required value` error. `choices` are the valid values, if `error_detail` lists them."""
-        message = field_errors.required_value(error_detail)
-        return FieldProblem(self.path, message, correction=self._instruction_to_choose(choices))
+        return self._asking_to_choose(field_errors.required_value(error_detail), choices)
 
     def forbidden(self, error_detail: str) -> FieldProblem:
-        """Return a `Forbidden` error."""
-        correction = f"Remove {self._short_path}" if _FORBIDS_WHOLE_FIELD.search(error_detail) else ""
-        return FieldProblem(self.path, field_errors.forbidden(error_detail), correction=correction)
+        """Return a `Forbidden` error for a wrong value or a wrong combination of fields."""
+        return FieldProblem(self.path, field_errors.forbidden(error_detail))
+
+    def must_be_unset(self, error_detail: str) -> FieldProblem:
+        """Return a `Forbidden` error that is corrected by removing the field."""
+        removal = self.removal()
+        return replace(self.forbidden(error_detail), correction=removal.instruction, edits=(removal,))
 
     def invalid(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error."""
@@ -140,9 +165,11 @@ class Field(Struct):
 
     def invalid_value(self, bad_value: object, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error that prints `bad_value` instead of the field's value."""
-        bound = _STATES_BOUND.fullmatch(error_detail)
-        correction = f"Make {self._short_path} {bound[1]}" if bound else ""
-        return FieldProblem(self.path, field_errors.invalid_value(bad_value, error_detail), correction=correction)
+        return FieldProblem(self.path, field_errors.invalid_value(bad_value, error_detail))
+
+    def must_be(self, bound: str) -> FieldProblem:
+        """Return an `Invalid value` error for a value beyond a `bound`, such as `greater than 0`."""
+        return replace(self.invalid(f"must be {bound}"), correction=f"Make {self._short_path} {bound}")
 
     def invalid_pointer(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
@@ -155,8 +182,7 @@ class Field(Struct):
 
     def unsupported(self, supported_values: Sequence[str]) -> FieldProblem:
         """Return an `Unsupported value` error."""
-        message = field_errors.unsupported_value(self.text, supported_values)
-        return FieldProblem(self.path, message, correction=self._instruction_to_choose(supported_values))
+        return self._asking_to_choose(field_errors.unsupported_value(self.text, supported_values), supported_values)
 
     def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""
@@ -190,13 +216,13 @@ def validate_optional_enum(field: Field, supported_values: Sequence[str]) -> Pro
 def validate_in_range(field: Field, lower_bound: int, upper_bound: int) -> Problems:
     """Check that the field, if set, is within an inclusive range."""
     if field.is_set and not lower_bound <= field.number <= upper_bound:
-        yield field.invalid(f"must be between {lower_bound} and {upper_bound}, inclusive")
+        yield field.must_be(f"between {lower_bound} and {upper_bound}, inclusive")
 
 
 def validate_nonnegative(field: Field) -> Problems:
     """Check that the field is not negative."""
     if field.number < 0:
-        yield field.invalid("must be greater than or equal to 0")
+        yield field.must_be("greater than or equal to 0")
 
 
 def validate_required(field: Field, validate_text: Callable[[Field], Problems]) -> Problems:

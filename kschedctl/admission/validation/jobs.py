@@ -62,16 +62,16 @@ def _validate_indexed(spec: Field) -> Problems:
         yield completions.required("when completion mode is Indexed")
         return
     if parallelism.number > _MAX_INDEXES:
-        yield parallelism.invalid(f"must be less than or equal to {_MAX_INDEXES} when completion mode is Indexed")
+        yield parallelism.must_be(f"less than or equal to {_MAX_INDEXES} when completion mode is Indexed")
     if max_failed.is_set and max_failed.number > completions.number:
-        yield max_failed.invalid("must be less than or equal to completions")
+        yield max_failed.must_be("less than or equal to completions")
     if completions.number > _MAX_INDEXES and spec["backoffLimitPerIndex"].is_set:
         if not max_failed.is_set:
             yield max_failed.required(f"must be specified when completions is above {_MAX_INDEXES}")
         for count in (parallelism, max_failed):
             if count.number > _MAX_INDEXES_OF_LARGE_JOB:
-                yield count.invalid(
-                    f"must be less than or equal to {_MAX_INDEXES_OF_LARGE_JOB} when completions are above "
+                yield count.must_be(
+                    f"less than or equal to {_MAX_INDEXES_OF_LARGE_JOB} when completions are above "
                     f"{_MAX_INDEXES} and used with backoff limit per index"
                 )
     rules = spec["successPolicy"]["rules"]
@@ -97,7 +97,7 @@ def _validate_success_rule(rule: Field, completions: int) -> Problems:
         yield indexes.invalid(f"error parsing succeededIndexes: {error}")
     for description, limit in limits.items():
         if count.is_set and count.number > limit:
-            yield count.invalid(f"must be less than or equal to {limit} ({description})")
+            yield count.must_be(f"less than or equal to {limit} ({description})")
 
 
 def _count(indexes: str, completions: int) -> int:

@@ -47,7 +47,7 @@ def validate_value_count(requirement: Field, *, ordered: bool = False) -> Proble
             yield values.required("must be specified when `operator` is 'In' or 'NotIn'")
     elif operator in ("Exists", "DoesNotExist"):
         if values.items:
-            yield values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'")
+            yield values.must_be_unset("may not be specified when `operator` is 'Exists' or 'DoesNotExist'")
     elif ordered and operator in ("Gt", "Lt"):
         if len(values.items) != 1:
             yield values.required("must be specified single value when `operator` is 'Lt' or 'Gt'")

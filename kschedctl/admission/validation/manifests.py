@@ -112,7 +112,7 @@ def _validate_service_template(manifest: _Manifest, kind: str) -> Problems:
     yield from _validate_template(manifest, manifest.spec)
     yield from validate_optional_enum(template["spec"]["restartPolicy"], ("Always",))
     if (deadline := template["spec"]["activeDeadlineSeconds"]).is_set:
-        yield deadline.forbidden(f"activeDeadlineSeconds in {kind} is not Supported")
+        yield deadline.must_be_unset(f"activeDeadlineSeconds in {kind} is not Supported")
 
 
 def _validate_deployment(manifest: _Manifest) -> Problems:
@@ -121,13 +121,13 @@ def _validate_deployment(manifest: _Manifest) -> Problems:
     yield from _validate_service_template(manifest, "ReplicaSet")
     yield from _validate_strategy_type(strategy, ("Recreate", "RollingUpdate"))
     if strategy["type"].text == "Recreate" and strategy["rollingUpdate"].is_set:
-        yield strategy["rollingUpdate"].forbidden("may not be specified when strategy `type` is 'Recreate'")
+        yield strategy["rollingUpdate"].must_be_unset("may not be specified when strategy `type` is 'Recreate'")
     yield from _validate_percentages(strategy["rollingUpdate"], "maxUnavailable")
     yield from validate_nonnegative(spec["revisionHistoryLimit"])
     deadline = spec["progressDeadlineSeconds"]
     deadline = deadline if deadline.is_set else deadline.with_value(_DEFAULT_PROGRESS_DEADLINE)
     if deadline.number <= spec["minReadySeconds"].number:
-        yield deadline.invalid("must be greater than minReadySeconds")
+        yield deadline.must_be("greater than minReadySeconds")
 
 
 def _validate_daemon_set(manifest: _Manifest) -> Problems:
@@ -146,7 +146,7 @@ def _validate_daemon_set(manifest: _Manifest) -> Problems:
     unavailable = _possible_values(limits["maxUnavailable"], 1, live_limits and live_limits.max_unavailable)
     if all(surges) and all(unavailable):
         problem = limits["maxSurge"].invalid("may not be set when maxUnavailable is non-zero")
-        yield replace(problem, hint="Set maxUnavailable: 0")
+        yield replace(problem, hint="Set maxUnavailable: 0", edits=(limits["maxUnavailable"].edit_to(0),))
     elif not any(surges) and not any(unavailable):
         yield limits["maxUnavailable"].required("cannot be 0 when maxSurge is 0")
 
@@ -252,14 +252,15 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
     if (manual_selector := job_spec["manualSelector"]).is_true:
         yield FieldProblem(manual_selector.path, 'Unsupported value: true: supported values: "nil", "false"')
     if len(manifest.name.text) > _MAX_CRON_JOB_NAME and manifest.live is None:
-        yield manifest.name.invalid(f"must be no more than {_MAX_CRON_JOB_NAME} characters")
+        yield manifest.name.must_be(f"no more than {_MAX_CRON_JOB_NAME} characters")
 
 
 def _validate_disruption_budget(manifest: _Manifest) -> Problems:
     spec = manifest.spec
     if spec["minAvailable"].is_set and spec["maxUnavailable"].is_set:
         problem = spec.invalid("minAvailable and maxUnavailable cannot be both set")
-        yield replace(problem, correction="Remove either minAvailable or maxUnavailable")
+        edits = (spec["minAvailable"].removal(), spec["maxUnavailable"].removal())
+        yield replace(problem, correction="Remove either minAvailable or maxUnavailable", edits=edits)
     yield from _validate_percentages(spec, "minAvailable", "maxUnavailable")
     yield from validate_enum(spec["unhealthyPodEvictionPolicy"], ("AlwaysAllow", "IfHealthyBudget"))
 
@@ -273,7 +274,8 @@ def _validate_claim(manifest: _Manifest) -> Problems:
 
 
 def _validate_strategy_type(strategy: Field, types: tuple[str, ...]) -> Problems:
-    yield from validate_optional_enum(strategy.with_value_of(strategy["type"]), types)
+    for problem in validate_optional_enum(strategy["type"], types):
+        yield replace(problem, path=strategy.path)  # The API server names the whole strategy.
 
 
 def _validate_percentages(parent: Field, *names: str) -> Problems:

@@ -63,9 +63,11 @@ def _validate_mount_details(mounts: Field, mount: Field, *, is_privileged: bool)
     recursive_read_only = Field(f"{mounts.path}.recursiveReadOnly", mount["recursiveReadOnly"].value)
     if recursive_read_only.text in ("Enabled", "IfPossible"):
         if not mount["readOnly"].is_true:
-            yield recursive_read_only.forbidden("may only be specified when readOnly is true")
+            yield recursive_read_only.must_be_unset("may only be specified when readOnly is true")
         if propagation.is_set and propagation.text != "None":
-            yield recursive_read_only.forbidden("may only be specified when mountPropagation is None or not specified")
+            yield recursive_read_only.must_be_unset(
+                "may only be specified when mountPropagation is None or not specified"
+            )
     yield from validate_enum(recursive_read_only, _RECURSIVE_READ_ONLY_MODES)
 
 

@@ -80,7 +80,7 @@ def _validate_group(group: Field, min_count_field: str, gates: AdmissionGates) -
     if group["priorityClassName"].text:
         yield from _validate_dns_subdomain(group["priorityClassName"])
     if group["priority"].number > _MAX_PRIORITY:
-        yield group["priority"].invalid(f"must be less than or equal to {_MAX_PRIORITY}")
+        yield group["priority"].must_be(f"less than or equal to {_MAX_PRIORITY}")
     yield from validate_enum(group["preemptionPolicy"], _PREEMPTION_POLICIES)
 
 
@@ -88,7 +88,7 @@ def _validate_minimum(min_count: Field) -> Problems:
     if min_count.number == 0:
         yield min_count.required()
     elif min_count.number < 0:
-        yield min_count.invalid("must be greater than or equal to 1")
+        yield min_count.must_be("greater than or equal to 1")
 
 
 def _validate_topology(topology: Field, gates: AdmissionGates) -> Problems:
@@ -142,7 +142,7 @@ def _validate_gang_policy(policy: Field) -> Problems:
     elif len(set_members) > 1:
         yield policy.invalid_value(f"{{{', '.join(set_members)}}}", f"{choices_text}, but multiple fields are set")
     elif policy["gang"].is_set and policy["gang"]["minCount"].number <= 0:
-        yield policy["gang"]["minCount"].invalid("must be greater than zero")
+        yield policy["gang"]["minCount"].must_be("greater than zero")
 
 
 def _validate_workload(spec: Field, gates: AdmissionGates) -> Problems:

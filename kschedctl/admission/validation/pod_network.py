@@ -55,7 +55,7 @@ def validate_hostname_override(spec: Field) -> Problems:
         return
     for name in ("setHostnameAsFQDN", "hostNetwork"):
         if spec[name].is_true:
-            yield hostname_override.forbidden(f"may not be specified when {name} is true")
+            yield hostname_override.must_be_unset(f"may not be specified when {name} is true")
     if len(hostname_override.text.encode()) > _MAX_HOSTNAME:
         yield hostname_override.too_long(_MAX_HOSTNAME)
     yield from validate_dns_subdomain(hostname_override)

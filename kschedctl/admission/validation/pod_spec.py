@@ -63,9 +63,9 @@ def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Prob
     for container in (*spec["containers"].items, *spec["initContainers"].items):
         yield from validate_image(container)
     if spec["ephemeralContainers"].items:
-        yield spec["ephemeralContainers"].forbidden("cannot be set on create")
+        yield spec["ephemeralContainers"].must_be_unset("cannot be set on create")
     if spec["nodeName"].text and spec["schedulingGates"].items:
-        yield spec["nodeName"].forbidden("cannot be set until all schedulingGates have been cleared")
+        yield spec["nodeName"].must_be_unset("cannot be set until all schedulingGates have been cleared")
     annotations = {key: value.text for key, value in metadata["annotations"].entries.items()}
     yield from validate_annotations_match(spec, annotations, containers)
 
@@ -82,7 +82,7 @@ def validate_pod_template(template: Field, typed_spec: PodSpec, gates: Admission
     yield from validate_pod_annotations(annotations, spec, containers, gates)
     yield from _validate_spec(spec, Field(""), containers, typed_spec, gates)
     if spec["ephemeralContainers"].items:
-        yield spec["ephemeralContainers"].forbidden("ephemeral containers not allowed in pod template")
+        yield spec["ephemeralContainers"].must_be_unset("ephemeral containers not allowed in pod template")
 
 
 _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
@@ -137,7 +137,7 @@ def _validate_pod_resources(
     if not resources.is_set or not gates.pod_level_resources:
         return
     if spec["os"]["name"].text == "windows":
-        yield resources.forbidden("may not be set for a windows pod")
+        yield resources.must_be_unset("may not be set for a windows pod")
     else:
         yield from validate_pod_resources(resources, typed_spec, claim_names, gates)
 

@@ -62,7 +62,7 @@ def _validate_probe(name: str, probe: Field, grace_seconds: int) -> Problems:
     probe_grace = probe["terminationGracePeriodSeconds"]
     success_threshold = probe["successThreshold"]
     if probe_grace.is_set and probe_grace.number <= 0:
-        yield probe_grace.invalid("must be greater than 0")
+        yield probe_grace.must_be("greater than 0")
     if name == "readinessProbe":
         if probe_grace.is_set:
             yield probe_grace.invalid("must not be set for readinessProbes")
@@ -107,6 +107,6 @@ def _validate_sleep(handler_action: Field, grace_seconds: int) -> Problems:
 
 def _validate_signal(stop_signal: Field, pod_os: Field) -> Problems:
     if not pod_os.is_set:
-        yield stop_signal.forbidden("may not be set for containers with empty `spec.os.name`")
+        yield stop_signal.must_be_unset("may not be set for containers with empty `spec.os.name`")
     elif pod_os["name"].text in _SIGNALS_BY_OS:
         yield from validate_enum(stop_signal, _SIGNALS_BY_OS[pod_os["name"].text])

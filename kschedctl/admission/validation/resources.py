@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.admission.feature_gates import AdmissionGates
-from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.rejection import FieldEdit
 from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.labels import label_key_errors
 from kschedctl.admission.validation.syntax import validate_dns_label
@@ -27,6 +28,8 @@ from kschedctl.objects.pod_requests import (
 )
 from kschedctl.objects.quantity import ZERO, Quantity, QuantityError, parse_quantity
 
+MIN_MEMORY_LIMIT: Final = parse_quantity("1Mi")
+"""A container runtime needs more than this to start any process."""
 _POD_LEVEL_NAMES = (CPU, HUGEPAGES_PREFIX, MEMORY)
 _OBJECT_COUNT_RESOURCES = frozenset(
     (
@@ -49,7 +52,6 @@ _QUOTA_NAMES = _OBJECT_COUNT_RESOURCES | {
 }
 """Standard resource names that containers cannot request."""
 
-_NOT_NEGATIVE = "must be greater than or equal to 0"
 
 NameRule = Callable[[Field, AdmissionGates], Problems]
 
@@ -71,7 +73,7 @@ def validate_pod_resources(
 ) -> Problems:
     """Validate pod-level requests and limits, and compare them with those of the containers."""
     if resources["claims"].items:
-        yield resources["claims"].forbidden("claims may not be set for Resources at pod-level")
+        yield resources["claims"].must_be_unset("claims may not be set for Resources at pod-level")
     yield from _validate_requirements(resources, _validate_pod_level_name, gates)
     yield from _validate_claims(resources["claims"], pod_claims)
     yield from _validate_aggregates(resources, spec)
@@ -85,9 +87,9 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
     for i, container in enumerate(spec.init_containers):
         for name, limit in sorted(parse_quantities(container.resources.limits).items()):
             if name in limits and limit > limits[name].quantity:
-                error_detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
+                bound = f"less than or equal to pod limits of {limits[name].quantity}"
                 error_field = containers.at_index(i)["resources"]["limits"].at_key(name)
-                yield error_field.invalid_value(str(limit), error_detail)
+                yield error_field.with_value(str(limit)).must_be(bound)
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
@@ -96,20 +98,20 @@ def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     container_sums = container_totals(spec, container_requests)
     for name, container_total in sorted(container_sums.items()):
         if name in requests and requests[name].quantity < container_total:
-            error_detail = f"must be greater than or equal to aggregate container requests of {container_total}"
-            yield _invalid_quantity(requests[name], error_detail)
+            bound = f"greater than or equal to aggregate container requests of {container_total}"
+            yield _as_quantity(requests[name]).must_be(bound)
     container_sums = container_totals(spec, container_limits)
     for name, container_total in sorted(container_sums.items()):
         if name in limits and _is_hugepages(name) and limits[name].quantity < container_total:
-            error_detail = f"must be greater than or equal to aggregate container limits of {container_total}"
-            yield _invalid_quantity(limits[name], error_detail)
+            bound = f"greater than or equal to aggregate container limits of {container_total}"
+            yield _as_quantity(limits[name]).must_be(bound)
     for i, container in enumerate(spec.containers):
         for name, limit in sorted(parse_quantities(container.resources.limits).items()):
             if name in limits and limit > limits[name].quantity:
                 # The API server reports this path under the pod's resources, although no such field exists.
                 error_field = resources["containers"].at_index(i).at_key(name)["limits"]
-                error_detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
-                yield error_field.invalid_value(str(limit), error_detail)
+                bound = f"less than or equal to pod limits of {limits[name].quantity}"
+                yield error_field.with_value(str(limit)).must_be(bound)
 
 
 def _validate_requirements(resources: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
@@ -129,12 +131,12 @@ def _validate_entry(name: str, field: Field, name_rule: NameRule, gates: Admissi
     yield from name_rule(Field(field.path, name), gates)
     quantity = field.quantity
     if quantity < ZERO:
-        yield _invalid_quantity(field, _NOT_NEGATIVE)
+        yield _as_quantity(field).must_be("greater than or equal to 0")
     must_be_integer = name in _OBJECT_COUNT_RESOURCES or is_extended_resource(name)
     if must_be_integer and not _is_integer(quantity, gates):
-        yield _invalid_quantity(field, "must be an integer")
+        yield _as_quantity(field).invalid("must be an integer")
     if _is_hugepages(name) and not _is_whole_pages(name, quantity):
-        yield _invalid_quantity(field, f"{quantity} is not positive integer multiple of {name}")
+        yield _as_quantity(field).invalid(f"{quantity} is not positive integer multiple of {name}")
 
 
 def _validate_request(resources: Field, name: str, request: Quantity, limit: Field | None) -> Problems:
@@ -147,8 +149,15 @@ def _validate_request(resources: Field, name: str, request: Quantity, limit: Fie
         error_detail = f"must be equal to {name} limit of {limit.quantity}"
         yield replace(resources["requests"].invalid_value(str(request), error_detail), resource=name)
     elif request > limit.quantity:
-        error_detail = f"must be less than or equal to {name} limit of {limit.quantity}"
-        yield replace(resources["requests"].invalid_value(str(request), error_detail), resource=name)
+        bound = f"less than or equal to {name} limit of {limit.quantity}"
+        request_path = resources["requests"].at_key(name).path
+        edits = (
+            FieldEdit(f"Raise the {name} limit to {request}", limit.path, str(request)),
+            FieldEdit(f"Lower the {name} request to {limit.quantity}", request_path, str(limit.quantity)),
+        )
+        has_wrong_unit = name == MEMORY and limit.quantity < MIN_MEMORY_LIMIT  # Neither edit is then the one meant.
+        problem = resources["requests"].with_value(str(request)).must_be(bound)
+        yield replace(problem, resource=name, edits=() if has_wrong_unit else edits)
 
 
 def _validate_container_resource_name(field: Field, gates: AdmissionGates) -> Problems:
@@ -205,9 +214,9 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
             yield Field(claim.path, claim_name).not_found(error_detail)
 
 
-def _invalid_quantity(field: Field, error_detail: str) -> FieldProblem:
-    """Return an `Invalid value` error that prints the quantity in canonical form."""
-    return field.invalid_value(str(field.quantity), error_detail)
+def _as_quantity(field: Field) -> Field:
+    """Return a field whose errors print its quantity in canonical form."""
+    return field.with_value(str(field.quantity))
 
 
 def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:

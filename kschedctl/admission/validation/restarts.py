@@ -29,7 +29,7 @@ def validate_init_container_restart(container: Field, gates: AdmissionGates) -> 
             yield policy.required("must specify restartPolicy when restart rules are used")
     elif policy.text == "Always" and not gates.restart_all_containers:
         if restart_rules.items:
-            yield restart_rules.forbidden(
+            yield restart_rules.must_be_unset(
                 "restartPolicyRules are not allowed for init containers with restart policy Always"
             )
     elif gates.container_restart_rules:

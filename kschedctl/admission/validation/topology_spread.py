@@ -8,7 +8,7 @@ from kschedctl.admission.validation.labels import validate_label_selector, valid
 
 _ACTIONS = ("DoNotSchedule", "ScheduleAnyway")
 _POLICIES = ("Honor", "Ignore")
-_NOT_POSITIVE = "must be greater than zero"
+_POSITIVE = "greater than zero"
 
 
 def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Problems:
@@ -18,7 +18,7 @@ def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Pr
     ]
     for i, constraint in enumerate(constraints.items):
         if constraint["maxSkew"].number <= 0:
-            yield constraint["maxSkew"].invalid_value(constraint["maxSkew"].number, _NOT_POSITIVE)
+            yield constraint["maxSkew"].with_value(constraint["maxSkew"].number).must_be(_POSITIVE)
         if not constraint["topologyKey"].text:
             yield constraint["topologyKey"].required("can not be empty")
         if constraint["whenUnsatisfiable"].text not in _ACTIONS:
@@ -37,7 +37,7 @@ def _validate_min_domains(min_domains: Field, when_unsatisfiable: str) -> Proble
     if not min_domains.is_set:
         return
     if min_domains.number <= 0:
-        yield min_domains.invalid(_NOT_POSITIVE)
+        yield min_domains.must_be(_POSITIVE)
     if when_unsatisfiable != "DoNotSchedule":
         yield min_domains.invalid(
             f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {when_unsatisfiable}"

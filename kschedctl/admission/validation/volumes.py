@@ -6,6 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.claim_template import validate_claim_template
 from kschedctl.admission.validation.containers import PULL_POLICIES
@@ -37,7 +39,6 @@ from kschedctl.objects.quantity import ZERO
 SourceValidator = Callable[[Field, AdmissionGates], Problems]
 
 _MULTIPLE_SOURCES_MESSAGE = "may not specify more than 1 volume type"
-_PARTITION_MESSAGE = "must be between 1 and 255, inclusive"
 _HOST_PATH_TYPES = (
     *("", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket"),
 )
@@ -133,7 +134,7 @@ def _disk_validator(name: str) -> SourceValidator:
     def validate_source(volume_source: Field, _: AdmissionGates) -> Problems:
         yield from validate_required_strings(volume_source, name)
         if not 0 <= volume_source["partition"].number <= 255:
-            yield volume_source["partition"].invalid(_PARTITION_MESSAGE)
+            yield volume_source["partition"].must_be("between 1 and 255, inclusive")
 
     return validate_source
 
@@ -264,9 +265,9 @@ def _validate_azure_disk(volume_source: Field, _: AdmissionGates) -> Problems:
     disk_uri = volume_source["diskURI"]
     is_managed = volume_source["kind"].text == "Managed"
     if is_managed and not disk_uri.text.startswith("/subscriptions/"):
-        yield disk_uri.unsupported((_MANAGED_DISK,))
+        yield replace(disk_uri.unsupported((_MANAGED_DISK,)), edits=())  # that is a pattern
     if not is_managed and not disk_uri.text.startswith("https://"):
-        yield disk_uri.unsupported((_BLOB_DISK,))
+        yield replace(disk_uri.unsupported((_BLOB_DISK,)), edits=())  # that is a pattern
 
 
 def _validate_storage_os(volume_source: Field, _: AdmissionGates) -> Problems:

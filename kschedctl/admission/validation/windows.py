@@ -108,7 +108,7 @@ def validate_os_fields(spec: Field, containers: list[Field]) -> Problems:
         for owner in (spec, *containers):
             windows_options = owner["securityContext"]["windowsOptions"]
             if windows_options.is_set:
-                yield windows_options.forbidden("windows options cannot be set for a linux pod")
+                yield windows_options.must_be_unset("windows options cannot be set for a linux pod")
     else:
         yield from _validate_no_linux_fields(spec, containers)
 
@@ -122,4 +122,4 @@ def _validate_no_linux_fields(spec: Field, containers: list[Field]) -> Problems:
     ]
     for linux_field in linux_fields:
         if linux_field.is_set and linux_field.value != []:
-            yield linux_field.forbidden("cannot be set for a windows pod")
+            yield linux_field.must_be_unset("cannot be set for a windows pod")

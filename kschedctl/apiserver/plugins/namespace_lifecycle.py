@@ -54,12 +54,16 @@ class NamespaceLifecycle(AdmissionPlugin):
                 settings=(setting_of(key, "metadata", "deletionTimestamp"),),
             )
         elif namespace is None and self._is_missing(name):
+            from kschedctl.objects.similar_names import closest_name  # only a refusal needs it
+
+            known_names = [known.name for known in self.state.objects.all(Namespace).values()]
             yield RuleViolation(
                 "",
                 f'namespaces "{name}" not found: create the namespace, or the API server will reject the pod',
                 rule="namespace-missing",
                 culprit=key,
                 is_certain=self.inputs.cluster.cached(_has_all_namespaces),
+                closest_name=closest_name(name, known_names) or "",
             )
 
     def _is_missing(self, name: str) -> bool:

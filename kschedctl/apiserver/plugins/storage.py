@@ -11,9 +11,11 @@ from kschedctl.admission.rejection import RuleViolation
 from kschedctl.admission.update_validation import expansion_problem
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest, Verb
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.volumes.claims import CLASS_ANNOTATION
-from kschedctl.workloads.workload import setting_of, workload_key
+from kschedctl.workloads.workload import key_of, setting_of
 
 
 class DefaultStorageClass(AdmissionPlugin):
@@ -59,5 +61,22 @@ class PersistentVolumeClaimResize(AdmissionPlugin):
         if storage_class and storage_class.allow_volume_expansion is None and self.inputs.cluster.is_old_snapshot:
             storage_class = None  # earlier releases did not store the field
         if problem := expansion_problem(old_claim, request.object, storage_class):
-            settings = (setting_of(workload_key(storage_class), "allowVolumeExpansion"),) if storage_class else ()
-            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True, settings=settings)
+            violation = RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
+            yield _blaming_class(violation, storage_class) if storage_class else violation
+
+
+def _blaming_class(violation: RuleViolation, storage_class: StorageClass) -> RuleViolation:
+    """Add the field of the StorageClass that refuses a larger PVC, and propose to set it."""
+    key = key_of(storage_class)
+    proposal = Proposal(
+        f"Set allowVolumeExpansion: true in {key.in_words}",
+        "First check that its CSI driver can expand volumes.",
+        [ProposedPatch.of(key, add_op(True, "allowVolumeExpansion"))],
+        names_object=True,
+    )
+    return replace(
+        violation,
+        flaw=f"asks for more storage, but {key.in_words} allows no expansion",
+        settings=(setting_of(key, "allowVolumeExpansion"),),
+        proposals=(proposal,),
+    )

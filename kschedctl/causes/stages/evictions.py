@@ -70,7 +70,8 @@ class ReturnsToNode(StageCause, frozen=True, kw_only=True):
         return Wording(
             f"its pods return to a drained node because of {self.setting}",
             (f"That setting bypasses the cordon, so {effect}.",),
-            f"Remove {self.setting} from the template of {self.workload.in_words}{toleration_advice}",
+            f"Once another node can take its pods, remove {self.setting} from the template of "
+            f"{self.workload.in_words}{toleration_advice}",
         )
 
     def key(self) -> str:

@@ -63,6 +63,10 @@ class Trait(Flag):
     """The fix makes a workload meet a rule. That does not show whether the rule or the workload is at fault."""
     DISPLACES = auto()
     """The fix evicts or preempts other pods."""
+    UNDOES = auto()
+    """The fix sets a field back to its earlier value."""
+    LOWERS_DEMANDS = auto()
+    """The fix makes a pod ask less of its node, and leaves the nodes as they are."""
 
 
 class FixKind(StrEnum):
@@ -94,8 +98,9 @@ class FixKind(StrEnum):
         Risk.SAFE,
         "That needs no change. To count those nodes, run this again with --autoscale.",
     )
-    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "")
+    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "", Trait.UNDOES)
     SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")
+    EDIT = ("edit", 1.2, Risk.TRADE_OFF, "")
     TYPO = ("typo", 0.8, Risk.TRADE_OFF, "The old value looks like a mistake.")
     UNCORDON = (
         "uncordon",
@@ -163,15 +168,27 @@ class FixKind(StrEnum):
     PDB = ("pdb", 2, Risk.TRADE_OFF, "One replica can then be down at a time.")
     TOLERATION = ("toleration", 2, Risk.TRADE_OFF, "The pods can then use any node with this taint.")
     SPREAD_RELAX = ("spread-relax", 2, Risk.TRADE_OFF, "Replicas may be spread less evenly.")
-    SELECTOR_RELAX = ("selector-relax", 2.5, Risk.DISRUPTIVE, "The pods can then run on nodes that they excluded.")
+    SELECTOR_RELAX = (
+        "selector-relax",
+        2.5,
+        Risk.DISRUPTIVE,
+        "The pods can then run on nodes that they excluded.",
+        Trait.LOWERS_DEMANDS,
+    )
     LABEL_NODE = ("label-node", 2.5, Risk.TRADE_OFF, "Other pods will rely on the label, so it must be true.")
     MIN_COUNT = ("min-count", 3, Risk.TRADE_OFF, "The group can then start with fewer pods.")
     TOPOLOGY_KEY = ("topology-key", 3, Risk.TRADE_OFF, "The pods may be farther apart.", Trait.MANUAL)
     SPREAD_ADD = ("spread-add", 2, Risk.TRADE_OFF, "A replica then stays pending if its node or zone is full.")
     SPREAD_DROP = ("spread-drop", 3, Risk.TRADE_OFF, "Spreading is no longer guaranteed.")
-    SELECTOR_DROP = ("selector-drop", 3, Risk.DISRUPTIVE, "The pods can then run on nodes that they excluded.")
-    AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "That weakens the placement rule.")
-    AFFINITY_DROP = ("affinity-drop", 3, Risk.DISRUPTIVE, "The rule is no longer guaranteed.")
+    SELECTOR_DROP = (
+        "selector-drop",
+        3,
+        Risk.DISRUPTIVE,
+        "The pods can then run on nodes that they excluded.",
+        Trait.LOWERS_DEMANDS,
+    )
+    AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "That weakens the placement rule.", Trait.LOWERS_DEMANDS)
+    AFFINITY_DROP = ("affinity-drop", 3, Risk.DISRUPTIVE, "The rule is no longer guaranteed.", Trait.LOWERS_DEMANDS)
     HOST_PORT = ("host-port", 3, Risk.DISRUPTIVE, "Clients lose access through the node's port.")
     PROFILE = (
         "profile",
@@ -182,7 +199,7 @@ class FixKind(StrEnum):
     TAINT = ("taint", 3, Risk.DISRUPTIVE, "That opens a reserved node to all pods.")
     CLAIM = ("claim", 3, Risk.TRADE_OFF, "The PVC binds to that volume.")
     MOVE = ("move", 3, Risk.TRADE_OFF, "", Trait.CAPACITY | Trait.DISPLACES)
-    REQUEST = ("request", 4, Risk.TRADE_OFF, "Check actual usage first.", Trait.CAPACITY)
+    REQUEST = ("request", 4, Risk.TRADE_OFF, "Check actual usage first.", Trait.CAPACITY | Trait.LOWERS_DEMANDS)
     PRIORITY = (
         "priority",
         4,
@@ -194,7 +211,7 @@ class FixKind(StrEnum):
     NEW_VOLUME = ("new-volume", 4, Risk.TRADE_OFF, "The volume starts empty, and needs a disk on that node.")
     NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a provisioner.", Trait.ASSUMED)
     DEVICES = ("devices", 4, Risk.DISRUPTIVE, "The pod gets fewer or different devices.")
-    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.")
+    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.", Trait.UNDOES)
     SCALE_DOWN = (
         "scale-down",
         5,

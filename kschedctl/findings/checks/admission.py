@@ -27,6 +27,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer_tokens
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.replacement import running_pod
@@ -158,6 +159,7 @@ ADMISSION_DENIED = register(
     "Change the field that the error names, or the rule that it conflicts with",
 )
 
+_IF_TOOL_CREATES_NAMESPACE: Final = f"If your deploy tool creates it, use --allow-caveat {NAMESPACE_MISSING.id}"
 _ABOUT_CULPRITS: Final = frozenset(
     check.id
     for check in (
@@ -312,11 +314,27 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         next_step=step,
         commands=commands,
         settings=settings,
+        proposals=_proposals(first, subjects) if is_proven else (),
     )
     if _are_immutable(objections):
         finding = replace(finding, alternative=_recreation_step(objections, subjects))
     origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
+
+
+def _proposals(objection: _Objection, subjects: Sequence[WorkloadKey]) -> Iterator[Proposal]:
+    """Yield the alternative changes for the first violation. Their test comes upon any further one."""
+    violation = objection.violations[0]
+    yield from violation.proposals
+    if violation.rule == NAMESPACE_MISSING.id and violation.culprit and not violation.closest_name:
+        name = WorkloadKey(*violation.culprit).name
+        yield Proposal(
+            f"Create Namespace {name} first, unless the name is misspelled",
+            _IF_TOOL_CREATES_NAMESPACE,
+            new_objects=[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}],
+        )
+    if not objection.part:  # Otherwise the paths are those of a pod or a PVC that the subject would create.
+        yield from (edit.proposal(subjects) for edit in violation.edits)
 
 
 def _are_immutable(objections: Sequence[_Objection]) -> bool:
@@ -364,6 +382,8 @@ def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
         if check is SERVICE_ACCOUNT_MISSING and violation.message != ABSENT.format(culprit.in_words):
             # The release has it, and Helm would refuse one that was created by hand.
             return f"Let the release create {culprit.in_words} in an earlier hook or sync wave, and keep it", []
+        if check is NAMESPACE_MISSING and violation.closest_name:
+            return f"Change the namespace to {violation.closest_name}. If {culprit.name} is right, create it first", []
         return creation_step(culprit), [kubectl_on("create", culprit)]
     if check in (PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING):
         field = "priorityClassName" if check is PRIORITY_CLASS_MISSING else "runtimeClassName"
@@ -381,7 +401,7 @@ def creation_step(missing: WorkloadKey) -> str:
     """Advise to create an object that needs nothing but its name."""
     step = f"Create {missing.kind} {missing.name}, unless the name is misspelled"
     if missing.kind == "Namespace":
-        return f"{step}. If your deploy tool creates it, use --allow-caveat {NAMESPACE_MISSING.id}"
+        return f"{step}. {_IF_TOOL_CREATES_NAMESPACE}"
     return step
 
 

@@ -13,6 +13,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
@@ -95,6 +96,7 @@ def _kept_off_all_nodes(daemon_set: DaemonSet, session: Session) -> Finding | No
         [key],
         evidence=[f"The taint {taint} is on {nodes_phrase(tainted_names)}."],
         next_step=_toleration_step(daemon_set, taint),
+        proposals=_toleration_proposals(daemon_set, taint),
         blocks=[key],
         settings=[Setting(path="/spec/tolerations")],
     )
@@ -110,7 +112,23 @@ def _toleration_step(daemon_set: DaemonSet, taint: Taint) -> str:
     toleration = f"the toleration {{key: {taint.key}, operator: Exists, effect: {taint.effect}}}"
     if is_status_taint(taint.key):
         return f"If the nodes need this DaemonSet to become ready, add {toleration}. Otherwise, repair them first"
-    return f"If it is meant for those nodes, add {toleration}"
+    return f"If it is meant for those nodes, check that its pods fit there, and add {toleration}"
+
+
+def _toleration_proposals(daemon_set: DaemonSet, taint: Taint) -> list[Proposal]:
+    from kschedctl.simulation.network_plugins import is_network_plugin  # only a failure needs these
+    from kschedctl.whatif.template_proposals import add_toleration, template_proposals
+
+    instruction = f"If it is meant for those nodes, tolerate the taint {taint.key}"
+    consequence = ""
+    if is_network_plugin(daemon_set):
+        instruction = f"Tolerate all {taint.effect} taints"
+        consequence = "Every node needs a network plugin."
+        taint = Taint(key="", effect=taint.effect)
+    elif is_status_taint(taint.key):
+        instruction = f"If the nodes need this DaemonSet to become ready, tolerate the taint {taint.key}"
+        consequence = "Otherwise, repair them first."
+    return template_proposals(workload_key(daemon_set), instruction, consequence, add_toleration(taint))
 
 
 @runs_on(SettledCluster)

@@ -16,9 +16,11 @@ from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import agreeing, title_of, titles_of
 from kschedctl.objects.apps import CronJob, Deployment, Job
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option, Phase
@@ -156,8 +158,9 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
             wait = f"it waits for that {reason.blocker.kind} to become healthy" if field else reason.wording.reason
             verb = "Delete" if "failed" in controller.stall else "Resume"
             step = f"{verb} {title_of(reason.blocker)}, or deploy it last"
+            proposals = [_resumption(reason.blocker, field)] if field else []
             if reason.blocker.kind == "PersistentVolumeClaim":
-                step = _move_claim_step(settled.cached(_release), reason.blocker)
+                step, proposals = _move_claim_step(settled.cached(_release), reason.blocker)
             finding = WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
@@ -165,23 +168,35 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
                 place=_manifests(settled).locate_field(reason.blocker, ("spec", field) if field else ()),
                 next_step=step,
                 settings=[setting_of(reason.blocker, "spec", field)] if field else (),
+                proposals=proposals,
             )
             yield replace(finding, alternative="Deploy it last") if field else finding
 
 
-def _move_claim_step(release: Release, claim: WorkloadKey) -> str:
-    """Say how to apply a PVC together with the first workload that mounts it."""
+def _resumption(workload: WorkloadKey, field: str) -> Proposal:
+    """Propose to resume a paused Deployment or a suspended Job."""
+    patch = ProposedPatch.of(workload, add_op(False, "spec", field))
+    return Proposal(
+        f"Set {field}: false in {workload.in_words}", "First check that it may start.", [patch], names_object=True
+    )
+
+
+def _move_claim_step(release: Release, claim: WorkloadKey) -> tuple[str, list[Proposal]]:
+    """Say how to apply a PVC together with the first workload that mounts it, with the patch if one is enough."""
     for step in release.steps:
         for obj in (obj for obj in step.objects if _mounts(obj, claim)):
             user = title_of(user_facing_key(obj))
             if step.phase is not Phase.MAIN or isinstance(obj, CronJob):
-                return (
-                    f"Give the PVC a StorageClass with volumeBindingMode: Immediate, so that it binds without {user}"
-                )
+                storage_class = "a StorageClass with volumeBindingMode: Immediate"
+                return f"Give the PVC {storage_class}, so that it binds without {user}", []
             if not step.tool.has_waves:
-                return f"Move the PVC to the Kustomization of {user}, which uses it"
-            return f'Annotate the PVC with {step.tool.weights[0]}: "{step.wave}", the wave in which {user} mounts it'
-    return "Deploy the PVC together with the first workload that mounts it"
+                return f"Move the PVC to the Kustomization of {user}, which uses it", []
+            annotation = step.tool.weights[0]
+            advice = f'Annotate the PVC with {annotation}: "{step.wave}", the wave in which {user} mounts it'
+            patch = ProposedPatch.of(claim, add_op(str(step.wave), "metadata", "annotations", annotation))
+            instruction = f"Move {title_of(claim)} to sync wave {step.wave}, in which {user} mounts it"
+            return advice, [Proposal(instruction, patches=[patch], names_object=True)]
+    return "Deploy the PVC together with the first workload that mounts it", []
 
 
 @runs_on(SettledCluster)

@@ -7,15 +7,19 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.refused_fields import containers_by_path
 from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
 from kschedctl.findings.wording import agreeing, listed
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.json_patch import pointer_tokens, replace_op
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -76,6 +80,7 @@ CLUSTER_CHANGED = register(
 )
 
 _MAX_FIELDS: Final = 4
+_MILLIBYTES: Final = re.compile("[1-9][0-9]{0,4}m")
 _USUAL: Final = (
     Namespace,
     Service,
@@ -185,10 +190,27 @@ def millibytes(created: CreatedPods) -> Iterator[Finding]:
         _, container, _, request = request_key
         yield MEMORY_IN_MILLIBYTES.finding(
             f"container {container} of {pod_record.full_name} requests memory {request}, which is almost none",
-            evidence=[f"The suffix m means thousandths of a byte. With {request[:-1]}Mi, the pod may not fit."],
+            evidence=[f"The suffix m means thousandths of a byte, so {request[:-1]}Mi is probably meant."],
             next_step=f"Change the memory request from {request} to {request[:-1]}Mi, and run this again",
             weight=unknown_if(request_key not in existing_requests),
+            proposals=_in_mebibytes(created, pod_record.pod, container, request),
         )
+
+
+def _in_mebibytes(created: CreatedPods, pod: AdmittedPod, container_name: str, request: str) -> list[Proposal]:
+    """Propose to correct the unit of a container's memory request, and of its limit if that has the same mistake."""
+    from kschedctl.whatif.template_proposals import template_proposals  # few manifests need it
+
+    operations = []
+    for path, container in containers_by_path((pod.source or pod).spec).items():
+        for section, amounts in (("requests", container.resources.requests), ("limits", container.resources.limits)):
+            amount = str(amounts.get("memory"))
+            if container.name == container_name and _MILLIBYTES.fullmatch(amount):
+                operations.append(
+                    replace_op(f"{amount[:-1]}Mi", *pointer_tokens(path), "resources", section, "memory")
+                )
+    instruction = f"Change memory {request} to {request[:-1]}Mi"
+    return template_proposals(created.workload_of(pod), instruction, "", *operations)
 
 
 def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, str], PodRecord]:
@@ -197,5 +219,5 @@ def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, 
         (pod_record.namespace, container.name, re.sub("[:@][^/:@]*", "", container.image), request): pod_record
         for pod_record in {pod_record.pod_class.index: pod_record for pod_record in pods}.values()
         for container in pod_record.pod.spec.all_containers
-        if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))
+        if _MILLIBYTES.fullmatch(request := str(container.resources.requests.get("memory")))
     }

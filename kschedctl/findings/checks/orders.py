@@ -197,8 +197,11 @@ def _may_return_after(drain: DrainSimulation, evicted_pods: Iterable[Pod]) -> It
 def _may_return(api_state: ApiState, evicted_pods: Iterable[Pod]) -> Iterator[Finding]:
     tolerating_pods = (pod for pod in evicted_pods if is_tolerated(pod.spec.tolerations, _CORDON))
     if workloads := sorted({api_state.workload_of(pod) for pod in tolerating_pods}):
+        from kschedctl.whatif.template_proposals import respect_cordons  # few drains need it
+
         yield POD_MAY_RETURN.finding(
             f"pods of {titles_of(workloads)} tolerate the cordon, so they may return to the drained node",
             workloads,
             evidence=[f"Their tolerations match the taint {CORDON_TAINT}."],
+            proposals=respect_cordons(workloads[0], api_state),
         )

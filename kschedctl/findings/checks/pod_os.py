@@ -15,13 +15,15 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import kubectl_on, title_of
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
-from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain, root_owner
+from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -70,7 +72,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
     for records in pods_by_class.values():
         pod = records[0].pod
         for setting, os_name, reason in _requirements(created, pod):
-            if (key := _workload(created, pod)) in reported_keys:
+            if (key := created.workload_of(pod)) in reported_keys:
                 continue
             rows = [cluster.pods.node[record.id] for record in records]
             used_nodes = {cluster.nodes.names[row]: cluster.nodes.objects[row] for row in rows if row >= 0}
@@ -83,7 +85,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
             selector = f"{OS}: {os_name} in the pod template's nodeSelector"
             if any(node.metadata.labels.get(OS, os_name) == os_name for node in cluster.nodes.objects):
                 problem = f"its pods {'go' if is_proven else 'may go'} to nodes with another operating system"
-                step = f"Set {selector}"
+                step = f"Check that the pods fit on the {os_name} nodes, and set {selector}"
             else:
                 problem = "the cluster has no node with that operating system"
                 step = f"Add a {os_name} node, and set {selector}"
@@ -100,7 +102,16 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                     key, (*template_path(key.kind), "spec", "nodeSelector")
                 ),
                 blocks=[key] if is_proven else (),
+                proposals=_os_selection(key, os_name, setting),
             )
+
+
+def _os_selection(key: WorkloadKey, os_name: str, setting: str) -> list[Proposal]:
+    from kschedctl.whatif.template_proposals import template_proposals  # only a failure needs it
+
+    instruction = f"Set the nodeSelector {OS}={os_name}"
+    consequence = f"If {os_name} is wrong, correct {setting} instead."
+    return template_proposals(key, instruction, consequence, add_op(os_name, "spec", "nodeSelector", OS))
 
 
 @runs_on(CreatedPods)
@@ -127,7 +138,7 @@ def _fields_for_kubelet(created: CreatedPods, pod: AdmittedPod) -> Mapping[str, 
 
 
 def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: Mapping[str, Any]) -> Iterator[Finding]:
-    from kschedctl.findings.kubelet_demands import kubelet_demands, proven_pools  # few pods need these
+    from kschedctl.findings.kubelet_demands import kubelet_demands, proven_pools, sysctl_removal  # few pods need these
     from kschedctl.objects.node_pools import node_pool
     from kschedctl.simulation.records import loaded_records
 
@@ -136,7 +147,7 @@ def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: M
     records = loaded_records(loaded)
     minor = int(session.scheduler.configuration.version.minor.partition(".")[2])
     pools = loaded.cached(proven_pools, lambda: proven_pools(records.store, records.workloads, minor))
-    key = _workload(created, pods[0].pod)
+    key = created.workload_of(pods[0].pod)
     rows = {session.cluster.pods.node[pod.id] for pod in pods}
     nodes = [session.cluster.nodes.objects[row] for row in rows if row >= 0]
     for demand in dict.fromkeys(kubelet_demands(fields, minor)):
@@ -156,6 +167,7 @@ def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: M
                 key, (*template_path(key.kind), "spec", "securityContext")
             ),
             blocks=[key] if demand.always_fails else (),
+            proposals=sysctl_removal(key, fields, demand.sysctl),
         )
 
 
@@ -183,7 +195,7 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
     for record in (record for record in created.pods if record.priority < _CRITICAL_PRIORITY) if names else ():
         row = cluster.nodes.row_of.get(pinned_node(record.pod), cluster.pods.node[record.id])
         if row in names and record.pod.source:
-            names_by_workload.setdefault(_workload(created, record.pod), set()).add(names[row])
+            names_by_workload.setdefault(created.workload_of(record.pod), set()).add(names[row])
     for key, node_names in names_by_workload.items():
         nodes_text = format_names(sorted(node_names), 2)
         yield NODE_PRESSURE.finding(
@@ -238,10 +250,3 @@ def _template(created: CreatedPods, pod: AdmittedPod) -> PodTemplateSpec:
     objects = created.session.cluster.objects
     controllers = filter(None, (find_workload(key, objects) for key in owner_chain(pod.source, objects)))
     return next(map(pod_template, controllers), PodTemplateSpec(spec=pod.spec))
-
-
-def _workload(created: CreatedPods, pod: AdmittedPod) -> WorkloadKey:
-    assert pod.source is not None
-    if created.simulator is not None:
-        return created.simulator.api_state.workload_of(pod.source)
-    return root_owner(pod.source, created.session.cluster.objects)

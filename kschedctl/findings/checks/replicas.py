@@ -150,6 +150,7 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
                         f"{title_of(workload_key(bounds.source))} can scale it from {replicas} back to {floor}."
                     ],
                     next_step=f"Raise the minimum of {title_of(workload_key(bounds.source))} to {replicas}",
+                    proposals=[bounds.raised("min", replicas)] if replicas <= bounds.maximum else (),
                 )
 
 

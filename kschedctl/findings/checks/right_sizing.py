@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from kschedctl.findings.checks.mutations import VPA_UPDATE_PENDING
 from kschedctl.findings.checks.replicas import replicas_fit
 from kschedctl.findings.finding import Finding, Weight, unknown_if
@@ -12,6 +14,7 @@ from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import EXPORT_STEP, export_command, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import resized_spec
 from kschedctl.simulation.api_state import ApiState
@@ -134,10 +137,16 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
                 f"{reason}, {title_of(key)} needs {demand.replicas} replicas, but its HPA allows {bounds.maximum}"
             )
             step = (
-                f"Raise the maximum of {title_of(workload_key(bounds.source))} to {demand.replicas}, or keep the "
-                "requests"
+                f"Raise the maximum of {title_of(workload_key(bounds.source))} to {demand.replicas} once that many "
+                "pods fit, or keep the requests"
             )
-            yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning), next_step=step)
+            yield HPA_MAXIMUM_REACHED.finding(
+                message,
+                [key],
+                weight=unknown_if(is_planning),
+                next_step=step,
+                proposals=[_higher_maximum(bounds, demand.replicas)],
+            )
         elif _is_used_up_by_requests(api_state, key, demand.replicas, bounds):
             yield HPA_AT_MAXIMUM.finding(
                 f"with the lower requests, {title_of(key)} needs all {bounds.maximum} replicas that its HPA allows",
@@ -145,6 +154,7 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
                 evidence=["The HPA can then add no pod if the load rises."],
                 weight=unknown_if(bool(api_state.right_sizings)),
                 next_step=f"Raise the maximum of {title_of(workload_key(bounds.source))}, or keep the requests",
+                proposals=[_higher_maximum(bounds, demand.replicas)],
             )
         if replicas >= bounds.maximum:
             continue
@@ -168,6 +178,10 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
             )
     if edited:
         yield from _edits_without_load(settled.result.simulator, edited)
+
+
+def _higher_maximum(bounds: ReplicaBounds, needed_replicas: int) -> Proposal:
+    return replace(bounds.raised("max", needed_replicas + 1), consequence="That leaves 1 replica for a rise in load.")
 
 
 def _is_used_up_by_requests(api_state: ApiState, key: WorkloadKey, replicas: int, bounds: ReplicaBounds) -> bool:

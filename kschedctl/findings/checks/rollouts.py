@@ -15,7 +15,9 @@ from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, Set
 from kschedctl.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, UNKNOWN_DIGEST
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.modes import RolloutMode
@@ -119,6 +121,9 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
         extra_pods = [(session.admission.admit_existing(pod), 1) for pod in old_pods]
         for quota, shortage in session.quotas.exceeded_limits(extra_pods, counts_objects=False)[:1]:
             peak = f"{shortage.name}: {shortage.used + shortage.requested}"
+            advice = f"Raise ResourceQuota {quota.full_name} to cover the old and new pods together ({peak})"
+            operation = add_op(str(shortage.used + shortage.requested), "spec", "hard", shortage.name)
+            patch = ProposedPatch.of(workload_key(quota), operation)
             yield QUOTA_BACKOFF.finding(
                 f"the rollout of {key.full_name} may pause, because terminating pods count against ResourceQuota "
                 f"{quota.full_name}",
@@ -128,7 +133,8 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
                     f"If new pods start in {_START_SECONDS} s, the peak with {plural(len(old_pods), 'old pod')} "
                     f"is {peak} (limit {shortage.hard}).",
                 ],
-                next_step=f"Raise ResourceQuota {quota.full_name} to cover the old and new pods together ({peak})",
+                next_step=advice,
+                proposals=[Proposal(advice, "Ask the quota's owner first.", [patch], names_object=True)],
             )
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
+from kschedctl.admission.rejection import FieldEdit
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
@@ -15,7 +16,9 @@ from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.json_patch import pointer, to_document, value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -81,8 +84,20 @@ def _first_mistake(requested: RequestedPod, created: CreatedPods) -> Finding | N
             place=session.admission_inputs.release.locate_field(key, (*template_path(key.kind), *tokens)),
             blocks=[key] if mistake.is_certain else (),
             settings=[Setting(path=pointer(*tokens), value=str(mistake.field.value))],
+            proposals=_proposals(key, mistake.edits),
         )
     return None
+
+
+def _proposals(key: WorkloadKey, edits: Sequence[FieldEdit]) -> list[Proposal]:
+    """Return a list with the proposal to make all the edits, or an empty list if there are none."""
+    from kschedctl.whatif.template_proposals import template_proposals  # only a failure needs it
+
+    if not edits:
+        return []
+    first, *others = (edit.instruction for edit in edits)
+    instruction = " and ".join([first, *map(lower_first, others)])
+    return template_proposals(key, instruction, "That is a guess, so check it.", *(edit.operation for edit in edits))
 
 
 def _changed_document(requested: RequestedPod, loaded: Store) -> Any:

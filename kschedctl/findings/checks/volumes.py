@@ -13,10 +13,14 @@ from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import add_op, to_document
 from kschedctl.objects.node import Node
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes
 from kschedctl.scheduler.volumes.claims import ClaimKey, claim_uses
@@ -36,7 +40,7 @@ from kschedctl.simulation.provisioner_refusals import refused_claim_field, simul
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
 if TYPE_CHECKING:
@@ -183,7 +187,27 @@ def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
         some_start = simulator is None and any(
             pod.pod.spec.volumes and cluster.pods.node[pod.id] == attached_row for pod in created.pods
         )
-        yield multi_attach(conflict, may_resolve=some_start, workloads=workloads)
+        finding = multi_attach(conflict, may_resolve=some_start, workloads=workloads)
+        yield replace(finding, proposals=tuple(_joining_proposals(created, conflict)))
+
+
+def _joining_proposals(created: CreatedPods, conflict: AttachConflict) -> list[Proposal]:
+    """Propose a pod affinity to the workload that has the volume, if its selector matches just that one pod."""
+    from kschedctl.whatif.template_proposals import template_proposals  # only a failure needs it
+
+    key = created.workload_of(conflict.pod.pod)
+    holder_key = created.workload_of(conflict.holder.pod)
+    holder = created.session.cluster.objects.ownership.workload(holder_key)
+    if key == holder_key or not isinstance(holder, Deployment | StatefulSet):
+        return []
+    if holder.spec.selector is None or replica_count(holder) != 1:
+        return []
+    term = {"labelSelector": to_document(holder.spec.selector), "topologyKey": HOSTNAME}
+    operation = add_op(term, "spec", "affinity", "podAffinity", "requiredDuringSchedulingIgnoredDuringExecution", "-")
+    consequence = "Use a separate PVC only if it does not need this data."
+    return template_proposals(
+        key, f"Require the node of {holder_key.name} with a pod affinity", consequence, operation
+    )
 
 
 @runs_on(CreatedPods)

@@ -87,7 +87,7 @@ def _unknown(
     fix_steps = [] if doubts[0].is_unevaluated else _fix_steps(answer)
     diagnostic = Diagnostic(
         evidence=first.evidence,
-        steps=[*fix_steps, *filter(None, [first.located_step])] or subject.steps,
+        steps=[*fix_steps, *_untested_steps(doubts[0], first, answer)] or subject.steps,
         doubts=others,
         details=_note_rows(notes),
     )
@@ -133,8 +133,15 @@ def _yes(
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
         evidence=[*statement.evidence, *subject.evidence],
-        steps=[*diagnostic.steps, *filter(None, [statement.located_step])],
+        steps=[*diagnostic.steps, *_untested_steps(main_caveat, statement, answer)],
     )
+
+
+def _untested_steps(caveat: Caveat, statement: Statement, answer: Answer) -> list[NextStep]:
+    """Return the advice of the finding in the headline, unless a fix gives the same advice in its tested form."""
+    if caveat.proposals and any(fix.follows_proposal for fix in answer.fixes):
+        return []
+    return list(filter(None, [statement.located_step]))
 
 
 def _fix_steps(answer: Answer) -> list[NextStep]:

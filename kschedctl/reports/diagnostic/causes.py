@@ -54,6 +54,11 @@ class StatedCause(Struct, frozen=True):
         return bool(self.entries) and all(entry.stage == "schedule" and not entry.root for entry in self.entries)
 
     @property
+    def stops_before_scheduling(self) -> bool:
+        """Whether it keeps pods from reaching the scheduler, so that new nodes matter only once it is gone."""
+        return bool(self.entries) and all(entry.stage in ("create", "hold") for entry in self.entries)
+
+    @property
     def workloads(self) -> set[NamedObject]:
         """The blocked workloads, and the one that they wait for."""
         roots = {entry.root.workload for entry in self.entries if entry.root}
@@ -80,7 +85,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
             statement,
             needs_lead=True,
             step_comes_first=blocker.stage == "evict",
-            step_outlasts_fix=blocker.stage == "apply",
+            step_outlasts_fix=blocker.stage == "apply" and not blocker.proposals,
             asides=blocker.asides,
             alternative=blocker.alternative,
         )
@@ -163,7 +168,7 @@ def _of_workloads(
         group,
         needs_lead=cause.names_workload and first.root is None,
         step_comes_first=cause.next_step_first,
-        step_outlasts_fix=first.stage == "apply",
+        step_outlasts_fix=first.stage == "apply" and not (blocker and blocker.proposals),
         asides=cause.asides,
         alternative=blocker.alternative if blocker else cause.alternative,
     )

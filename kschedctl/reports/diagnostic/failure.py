@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import as_clause, lower_first
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
@@ -18,9 +18,6 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
 from kschedctl.reports.suggest.next_step import step_of_fix
-
-_UNDOING_KINDS: Final = frozenset({"revert", "undo"})
-_LOWERING_KINDS: Final = frozenset({"request", "selector-relax", "selector-drop", "affinity-relax", "affinity-drop"})
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
@@ -70,7 +67,7 @@ def _history(cause: StatedCause, fixes: Sequence[FixReport], caveats: Sequence[C
 def _shows_change(fix: FixReport, cause: StatedCause) -> bool:
     """Return whether a fix edits a value back, so that its lines already show the new and the earlier one."""
     changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
-    edits = [edit for step in fix.steps if step.kind in _UNDOING_KINDS for edit in step.edits]
+    edits = [edit for step in fix.steps if has_trait(step.kind, Trait.UNDOES) for edit in step.edits]
     return not _only_works_around(fix, cause) and any(
         setting.before and edit.object == setting.object and setting.before in " ".join(edit.added)
         for setting in changed[:1]
@@ -106,13 +103,14 @@ def _steps(
     if not fixes or _only_works_around(fixes[0], cause):
         return [own, *tested, *subject.steps]
     alternatives = [NextStep.untested(cause.alternative)] if cause.alternative else []
+    if any(fix.follows_proposal for fix in fixes):  # That fix is the cause's own advice, in its tested form.
+        return [*tested, *alternatives, *subject.steps]
     if cause.step_outlasts_fix:
-        is_undone = not _UNDOING_KINDS.isdisjoint(fixes[0].kinds)
-        is_followed = is_undone or fixes[0].kinds == ["setting"]
-        advice = alternatives if is_followed and alternatives else [own]
+        is_undone = any(has_trait(kind, Trait.UNDOES) for kind in fixes[0].kinds)
+        advice = alternatives if is_undone and alternatives else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
-    only_lowers_demands = all(_LOWERING_KINDS.issuperset(fix.kinds) for fix in fixes)
+    only_lowers_demands = all(fix.has_only(Trait.LOWERS_DEMANDS) for fix in fixes)
     return [*tested, *(alternatives if adds_doubtful_nodes or only_lowers_demands else ()), *subject.steps]
 
 
@@ -128,14 +126,10 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep
         changed = _changed_objects(change, fix)
         if len(changed) == 1 and changed <= others:
             action = replace(action, instruction=f"For a separate problem, {lower_first(action.instruction)}")
-        elif change.kind == "new-node" and actions and _stops_before_scheduling(cause):
+        elif change.kind == "new-node" and actions and cause.stops_before_scheduling:
             action = replace(action, instruction=f"So that all pods then fit, {lower_first(action.instruction)}")
         actions.append(action)
     return replace(step, actions=actions)
-
-
-def _stops_before_scheduling(cause: StatedCause) -> bool:
-    return bool(cause.entries) and all(entry.stage in ("create", "hold") for entry in cause.entries)
 
 
 def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
@@ -163,7 +157,7 @@ def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
 
     That is so for new nodes, and if all steps are edits or each changes one of the blocked workloads.
     """
-    if _stops_before_scheduling(cause) and fix.steps[:1] and fix.steps[0].kind == "new-node":
+    if cause.stops_before_scheduling and fix.steps[:1] and fix.steps[0].kind == "new-node":
         return replace(fix, steps=[*fix.steps[1:], fix.steps[0]])
     changed = [change.object for change in fix.changes]
     if all(step.edits and not step.further_commands for step in fix.steps):
@@ -183,6 +177,8 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     entry = cause.entries[0]
     changed = {change.object for change in fix.changes}
     if entry.root is not None:
+        if entry.root.is_cycle and any(link.waits_for in changed for link in entry.root.links):
+            return False  # A change to any member can break a cycle.
         return entry.root.workload not in {*fix.helps, *changed}
     is_awaited = any(other.root and other.root.workload == entry.workload for other in cause.entries)
     if is_awaited and not fix.is_complete and entry.workload not in {*fix.helps, *changed}:

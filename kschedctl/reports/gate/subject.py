@@ -119,6 +119,8 @@ def _caveats(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Cavea
 
 def _fixes(report: Gate) -> list[FixReport]:
     """Return the fix for all scenarios, if there are several, and then those of each."""
+    if report.passed:
+        return report.fixes  # These remove a doubt.
     fixes = [fix for fix in report.fixes[:1] if report.scenarios[1:] and fix.steps]
     for scenario in report.failed:
         if scenario.simulation is not None:

@@ -110,19 +110,22 @@ def _step_reports(fix: Fix, definitions: Definitions) -> list[RemedyChange]:
 def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
     """Join consecutive steps of one kind that patch the same object, such as two limits of a NodePool."""
     joined: list[ChangeStep] = []
+    earlier_instructions = ""
     for step in steps:
         if not (joined and _patch_same_object(joined[-1], step)):
             joined.append(step)
+            earlier_instructions = step.text
             continue
         first = joined[-1]
         joined[-1] = replace(
             first,
-            text=joined_instructions([first.text, step.text]),
+            text=joined_instructions([earlier_instructions, step.text]),
             changes=tuple(merged_changes([*first.changes, *step.changes])),
             risk=highest_risk([first, step]),
             consequence=first.effect if step.effect in first.effect else join_sentences(first.effect, step.effect),
             loss=first.loss or step.loss,
         )
+        earlier_instructions += f", {lower_first(step.text)}"
     return joined
 
 

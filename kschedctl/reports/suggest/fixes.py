@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import FixScope, Proof
-from kschedctl.causes.steps.kinds import Harm
+from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
@@ -119,6 +119,15 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     def is_complete(self) -> bool:
         """Whether the question passes with it."""
         return self.proof not in ("partial", "one-pod")
+
+    @property
+    def follows_proposal(self) -> bool:
+        """Whether it makes the change that a finding advises."""
+        return FixKind.EDIT in self.kinds
+
+    def has_only(self, trait: Trait) -> bool:
+        """Return whether all its kinds have a trait."""
+        return all(has_trait(kind, trait) for kind in self.kinds)
 
     def reworded(self, text: str) -> FixReport:
         """Return a fix of one step with another instruction."""

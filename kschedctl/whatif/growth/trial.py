@@ -47,6 +47,16 @@ class GrowthTrial(SimulationResult):
         super().__init__(simulator, replace(spec, ignore_pending=True), simulator.session)
 
     @property
+    def succeeds(self) -> bool:
+        """Whether every workload may grow, and gets its new pods."""
+        return not self.unscaled and super().succeeds
+
+    @property
+    def obstacle(self) -> str:
+        """See `SimulationResult.obstacle`."""
+        return next((f"{key} cannot grow: {reason.text}" for key, reason in self.unscaled.items()), super().obstacle)
+
+    @property
     def affected_workloads(self) -> list[WorkloadKey]:
         """See `SimulationResult.affected_workloads`."""
         return list(dict.fromkeys([*self.unscaled, *super().affected_workloads]))
@@ -55,10 +65,11 @@ class GrowthTrial(SimulationResult):
 def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
     assert workload.bounds is not None
     autoscaler = workload_key(workload.bounds.source)
-    field = "maxReplicaCount" if autoscaler.kind == "ScaledObject" else "maxReplicas"
+    field = workload.bounds.field_of("max")
     replicas = workload.replicas_at(percent)
     text = f"it {workload.bounds_text(percent)}"
-    advice = f"Raise {field} of {autoscaler.in_words} to {replicas}"
+    proposal = workload.bounds.raised("max", replicas)
+    advice = proposal.instruction
     target = (autoscaler.kind.lower(), autoscaler.name, "-n", autoscaler.namespace)
     patch = json.dumps({"spec": {field: replicas}}, separators=(",", ":"))
     return BlockReason(
@@ -68,6 +79,7 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
         text,
         settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
         next_step=advice,
+        proposals=(proposal,),
         wording=Wording(
             f"it needs {replicas} replicas, but {autoscaler.in_words} allows {workload.bounds.maximum}",
             advice=advice,

@@ -75,7 +75,8 @@ def unmet_needs(pod: AdmittedPod) -> Iterator[UnmetNeed]:
     for key, value in _other_labels(pod).items():
         text = f"nodes without {key}={EKS_FARGATE.labels.get(key)}" if value is None else f"nodes with {key}={value}"
         if key in (pod.spec.node_selector or {}):
-            yield UnmetNeed(text, f"remove {key} from the nodeSelector", ("nodeSelector", key))
+            selector_path = ("nodeSelector", key)
+            yield UnmetNeed(text, f"remove {key} from the nodeSelector", selector_path, (selector_path,))
         else:
             yield UnmetNeed(text, f"remove {key} from the required node affinity", ("affinity", "nodeAffinity"))
 
