@@ -300,6 +300,31 @@ def test_blocked_drain(cluster, objects):
     assert cluster.drain("a1") == "drained"
 
 
+def test_pod_that_returns_to_the_drained_node(cluster):
+    cluster.apply(web(GENERAL | {"tolerations": [{"operator": "Exists"}]}))
+    cluster.add_nodes("b1", cpu=1000)
+    paste(cluster, "drain", "a1")
+    expect_rollout(cluster)
+    assert cluster.drain("a1") == "drained"
+    expect_rollout(cluster)
+    assert set(cluster.nodes_of("web")) == {"b1"}
+
+
+def next_to(app):
+    term = {"labelSelector": m.selector(app), "topologyKey": "kubernetes.io/hostname"}
+    return m.pod_spec(500, affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
+
+
+AWAITED = {"scaled-to-zero": m.deployment("api", 0, GENERAL), "cycle": m.deployment("api", 1, next_to("web"))}
+
+
+@pytest.mark.parametrize("awaited", AWAITED.values(), ids=AWAITED)
+def test_pod_affinity_that_waits_forever(cluster, awaited):
+    cluster.apply(awaited, web(next_to("api")))
+    paste(cluster)
+    expect_rollout(cluster, api=Pods(running=1))
+
+
 def test_replicas_on_one_node(cluster):
     cluster.apply(web(GENERAL, replicas=2))
     cluster.add_nodes("a2", "a3")
@@ -326,3 +351,24 @@ def test_edited_release(cluster, update, suffix):
     make_edits(step.edits)
     cluster.kubectl("apply", "-f", file)
     expect_rollout(cluster, replicas=2)
+
+
+ABOVE_LIMIT = {"resources": {"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}}
+REFUSED_SPECS = {
+    "misspelled-value": ("Deployment", GENERAL | {"dnsPolicy": "clusterfirst"}),
+    "two-errors": ("Deployment", GENERAL | {"restartPolicy": "Never", "activeDeadlineSeconds": 60}),
+    "request-above-limit": ("StatefulSet", {"containers": [GENERAL["containers"][0] | ABOVE_LIMIT]}),
+    "daemon-set-without-toleration": ("DaemonSet", BATCH),
+}
+
+
+@pytest.mark.parametrize(("kind", "spec"), REFUSED_SPECS.values(), ids=REFUSED_SPECS)
+def test_edited_new_manifest(cluster, kind, spec):
+    cluster.add_nodes("c1", tainted=True)
+    release = web(spec, kind)
+    release["metadata"]["namespace"] = cluster.namespace
+    Path("release.yaml").write_text(yaml.safe_dump(release))
+
+    make_edits(read_step(cluster, "gate", "-f", "release.yaml").edits)
+    cluster.kubectl("apply", "-f", "release.yaml")
+    expect_rollout(cluster, kind)

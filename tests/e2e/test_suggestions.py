@@ -286,6 +286,20 @@ def test_min_available_fix_unblocks_drain_of_job_pods(cluster):
     assert "minAvailable" in run_drain_fix(cluster, "pdb")
 
 
+def test_new_namespace_lets_the_release_through(cluster):
+    namespace = f"reporting-for-{cluster.namespace}"
+    release = cluster.directory / "release.json"
+    release.write_text(json.dumps(m.workload("Deployment", "web", m.pod_spec(500), namespace, replicas=0)))
+    cluster.add_nodes("a1")
+
+    (fix,) = cluster.snapshot().predict("gate", "-f", str(release)).report["fixes"]
+
+    assert fix["kinds"] == ["edit"]
+    cluster.shell(fix["steps"][0]["commands"][0])
+    cluster.shell(f"kubectl apply --dry-run=server -f {release}")
+    cluster.shell(f"kubectl delete namespace {namespace} --wait=false")
+
+
 def test_scheduler_name_fix_schedules_the_pod(cluster):
     cluster.add_nodes("a1")
     cluster.apply(web("DaemonSet", m.pod_spec(500, schedulerName="batch")))
