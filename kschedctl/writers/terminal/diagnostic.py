@@ -36,15 +36,13 @@ class ScreenLimits(NamedTuple):
         entries: The entries of each list and table.
         causes: The further causes that are stated. Of the others, only the workloads are named.
         step_rows: The rows that the next step may take with its commands.
-        counts_findings: Whether one line counts the further causes, doubts and notes.
-        shows_alternative: Whether a second step follows the first.
+        counts_findings: Whether one line counts the further causes, doubts and notes, and no second step is shown.
     """
 
     entries: int
     causes: int = _MAX_STATEMENTS
     step_rows: int = 17
     counts_findings: bool = False
-    shows_alternative: bool = True
 
 
 def screen_passages(
@@ -52,7 +50,7 @@ def screen_passages(
 ) -> list[list[Paragraph]]:
     """Return the default view. `wide_command` prints the whole of it."""
     evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, limits.entries)], width)
-    if not (limits.shows_alternative or diagnostic.lists_all_steps):
+    if limits.counts_findings:
         diagnostic = replace(diagnostic, steps=diagnostic.steps[:1])
     passages = [
         paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),

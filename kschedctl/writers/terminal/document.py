@@ -55,15 +55,11 @@ _LIMITS: Final = (
     ScreenLimits(3, step_rows=8),
     ScreenLimits(1, step_rows=8),
     ScreenLimits(1, causes=0, step_rows=8),
-    ScreenLimits(1, causes=0, step_rows=8, shows_alternative=False),
 )
 """From the longest screen to the shortest."""
 _LIMITS_FOR_TABLES: Final = (
     *map(ScreenLimits, (12, 8, 5, 4)),
-    *(
-        ScreenLimits(entries, step_rows=8, counts_findings=True, shows_alternative=False)
-        for entries in (8, 5, 4, 3, 2, 1)
-    ),
+    *(ScreenLimits(entries, step_rows=8, counts_findings=True) for entries in (8, 5, 4, 3, 2, 1)),
 )
 _COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _MAX_CHANGES_LINES: Final = 1
