@@ -147,10 +147,10 @@ def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
 
 
-def disk_in_zone(zone):
-    claim = s.pvc("data", volumeName="disk") | {"status": {"phase": "Bound"}}
+def disk_in_zone(zone, claim_name="data", volume_name="disk"):
+    claim = s.pvc(claim_name, volumeName=volume_name) | {"status": {"phase": "Bound"}}
     claim = annotated(claim, {"pv.kubernetes.io/bind-completed": "yes"})
-    return [m.storage_class(), claim, patched(m.zonal_volume(claim, zone), metadata={"name": "disk"})]
+    return [m.storage_class(), claim, patched(m.zonal_volume(claim, zone), metadata={"name": volume_name})]
 
 
 @pytest.mark.slow(keep=1)
@@ -191,6 +191,17 @@ def test_larger_node_is_the_alternative_to_a_small_cut_unless_the_pod_selects_a_
 
     assert set(passing_fixes(case)) == kinds
     assert case.report()["blocked"][0]["cause"]["alternative"] == ""
+
+
+@pytest.mark.parametrize(("zones", "sources"), [("aa", ["a1"]), ("ab", ["a1", "b1"])])
+def test_larger_nodes_go_to_the_zones_of_a_stateful_sets_volumes(zones, sources):
+    cluster = [m.node("a1"), m.node("b1", "b"), m.storage_class()]
+    for ordinal, zone in enumerate(zones):
+        cluster += disk_in_zone(zone, f"data-db-{ordinal}", f"disk-{ordinal}")[1:]
+
+    fixes = passing_fixes(Case("simulate", cluster, [m.stateful_set("db", 2, m.pod_spec(20_000), zonal=True)]))
+
+    assert [change["entry"]["add-node"]["like"] for change in fixes["new-node"]["changes"]] == sources
 
 
 def test_larger_node_is_not_added_in_a_zone_that_is_down():

@@ -45,7 +45,7 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
     """Yield a candidate with one enlarged copy of a node. The search later raises the count.
 
     The copied node is the one that fails the fewest other filters, and among those the one that must grow least.
-    If the replicas spread over zones, further copies go to the pool's other zones in turn.
+    If the replicas may need several zones, a second candidate puts further copies in the pool's other zones in turn.
     """
     if is_daemon_set_pod(context.record.pod) or any(map(is_size_label, selected_label_keys(context.spec))):
         return  # The pod is tied to one node, or to a size.
@@ -70,12 +70,15 @@ def larger_node_fixes(context: FixContext, closed_nodes: Collection[str]) -> Ite
     best, *others = (nodes[name] for name in sorted(factors_by_node, key=preference))
     if not factors_by_node[best.name]:
         return  # An ordinary copy of that node would do.
+    yield _larger_nodes_step(context, [best], factors_by_node[best.name], new_node_count=1)
+
     source_by_zone = {best.metadata.labels.get(ZONE): best}
     for node in others if needs_several_zones(context) else ():
         has_same_cpu = node.status.allocatable.get("cpu") == best.status.allocatable.get("cpu")
         if has_same_cpu and node_pool(node) == node_pool(best):
             source_by_zone.setdefault(node.metadata.labels.get(ZONE), node)
-    yield _larger_nodes_step(context, list(source_by_zone.values()), factors_by_node[best.name], new_node_count=1)
+    if len(source_by_zone) > 1:
+        yield _larger_nodes_step(context, list(source_by_zone.values()), factors_by_node[best.name], new_node_count=1)
 
 
 def _size_factors(context: FixContext, node: Node) -> dict[str, int] | None:
