@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import RuleViolation
+from kschedctl.admission.rejection import FieldEdit, RuleViolation
 from kschedctl.admission.validation.value_types import fields_of_type
 from kschedctl.apiserver.apply_method import ApplyMethod
 from kschedctl.apiserver.request import AdmissionRequest
@@ -132,14 +132,17 @@ def _entries(field: _ManifestField, key_names: tuple[str, ...]) -> Iterator[_Man
 
 
 def _repeated_keys(fields: list[_ManifestField], method: ApplyMethod) -> Iterator[RuleViolation]:
-    seen = set()
+    seen: dict[object, _ManifestField] = {}
     for field in fields:
         keys = field.keyed_path[-1]
         if isinstance(keys, str):
             continue
         key_text = ",".join(f"{name}={json.dumps(value, default=str)}" for name, value in keys.items())
-        if (field.path[:-1], key_text) in seen:
+        if earlier := seen.get((field.path[:-1], key_text)):
             name = next(iter(keys.values())) or "an empty name"
+            removal = FieldEdit(f"Remove the earlier entry for {name}", path_text(earlier.path))
+            # A container gets the last value of a variable. Of other entries that differ, either may be needed.
+            is_redundant = earlier.value == field.value or field.path[-2] == "env"
             yield RuleViolation(
                 path_text(field.path),
                 f"duplicate entries for key [{key_text}]",
@@ -147,8 +150,9 @@ def _repeated_keys(fields: list[_ManifestField], method: ApplyMethod) -> Iterato
                 flaw=f"lists {name} twice in {field.path[-2]}",
                 origin=f"{method.applier.name} uses server-side apply here, which rejects repeated entries",
                 next_step=f"Keep only one entry for {name} in {path_text(field.path[:-1])}",
+                edits=(removal,) if is_redundant else (),
             )
-        seen.add((field.path[:-1], key_text))
+        seen[field.path[:-1], key_text] = field
 
 
 def _unknown_fields(fields: list[_ManifestField], method: ApplyMethod) -> Iterator[RuleViolation]:

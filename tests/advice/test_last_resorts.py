@@ -5,7 +5,7 @@ import pytest
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, patched, web
-from tests.support.check_clusters import running
+from tests.support.check_clusters import app, running
 from tests.support.failed_launches import make_unreachable
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -145,6 +145,14 @@ def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
 
     strategy = written_values(fixes["affinity-relax+rollout"])[-1]
     assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
+
+
+def test_one_of_two_affinity_terms_that_no_pod_matches_together_is_made_preferred():
+    terms = [{"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME} for name in ("api", "db")]
+    release = [web(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}})]
+    cluster = [m.node("a1"), *app("api", "a1"), *app("db", "a1")]
+
+    assert list(passing_fixes(Case("gate", cluster, release))) == ["affinity-drop"]
 
 
 def disk_in_zone(zone, claim_name="data", volume_name="disk"):

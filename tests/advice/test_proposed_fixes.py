@@ -88,6 +88,23 @@ def test_wrong_manifest_gets_the_edits_that_pass(command, manifest, expected):
     assert list(map(edits, passing_fixes(Case(command, NODES, [manifest])))) == expected
 
 
+REPEATED_ENTRIES = {
+    "variable": ({"env": [{"name": "A", "value": "old"}, {"name": "A", "value": "new"}]}, [[("0", None)]]),
+    "same port": ({"ports": [{"containerPort": 80}] * 2}, [[("0", None)]]),
+    "port with two names": ({"ports": [{"containerPort": 80, "name": name} for name in ("http", "metrics")]}, []),
+}
+
+
+@pytest.mark.parametrize(("fields", "expected"), REPEATED_ENTRIES.values(), ids=REPEATED_ENTRIES)
+def test_repeated_entry_is_removed_only_if_it_has_no_effect(fields, expected):
+    release = [labeled(web(**container(**fields)), {"app.kubernetes.io/managed-by": "Helm"})]
+
+    report = Case("gate", [*NODES, *app("api", "a1")], release).run().report
+
+    assert "apply-may-fail" in open_doubts(report)
+    assert list(map(edits, report["fixes"])) == expected
+
+
 def test_invalid_bare_pod_is_edited():
     case = Case("gate", NODES, [m.pod("solo", m.pod_spec(100, restartPolicy="never"))])
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.last_resorts import NEXT_TO_ONE_POD
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.pods.pod_affinity_fixes import weaker_anti_affinity
 from kschedctl.causes.reasons import ReasonGroup
@@ -370,6 +371,7 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
             reason=f"its pod affinity needs one pod that matches its {len(terms)} terms together, "
             "but only different pods match them",
             covers_symptom=True,
+            last_resorts=(NEXT_TO_ONE_POD,),
         )
 
 

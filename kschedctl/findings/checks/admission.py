@@ -314,7 +314,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         next_step=step,
         commands=commands,
         settings=settings,
-        proposals=_proposals(first, subjects) if is_proven else (),
+        proposals=_proposals(first, subjects),
     )
     if _are_immutable(objections):
         finding = replace(finding, alternative=_recreation_step(objections, subjects))
@@ -323,10 +323,11 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
 
 
 def _proposals(objection: _Objection, subjects: Sequence[WorkloadKey]) -> Iterator[Proposal]:
-    """Yield the alternative changes for the first violation. Their test comes upon any further one."""
+    """Yield the alternative changes for the first violation. Their test then uncovers the next one."""
     violation = objection.violations[0]
     yield from violation.proposals
-    if violation.rule == NAMESPACE_MISSING.id and violation.culprit and not violation.closest_name:
+    lacks_namespace = violation.rule == NAMESPACE_MISSING.id and violation.is_certain
+    if lacks_namespace and violation.culprit and not violation.closest_name:
         name = WorkloadKey(*violation.culprit).name
         yield Proposal(
             f"Create Namespace {name} first, unless the name is misspelled",
