@@ -24,6 +24,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.units import format_distinct_amounts, format_quantity, format_resource_amount
 from kschedctl.objects.well_known import ARCH, HOSTNAME, OS, ZONE
+from kschedctl.products.node_pool_edits import PREFERRED_LABELS, platform_that_owns
 
 _STEP_ORDER: Final = list(ClaimStep)
 _INSTANCE_TYPES_HINT: Final = "pass a full list with --instance-types"
@@ -308,6 +309,10 @@ class PoolDiagnosis:
         return f"spec.template.spec.requirements of NodePool {self._template.pool.name}"
 
     def _with_remedy(self, reason: NoScaleUpReason, allowed: str, alternative: str = "") -> NoScaleUpReason:
+        pool = self._template.pool
+        if platform := platform_that_owns(pool.name, pool.spec.template.spec.node_class_ref.group):
+            remedy = f"Add a NodePool that allows {allowed}{alternative}. {platform} lets no one edit {pool.name}"
+            return replace(reason, remedy=remedy, missing_labels=())
         return replace(reason, remedy=f"Allow {allowed} in {self._setting}{alternative}")
 
     def _new_reason(
@@ -319,9 +324,10 @@ class PoolDiagnosis:
 def _shareable(labels: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
     """Leave out the labels that would harm a NodePool's other pods, since those could get such nodes too.
 
-    Their images may not run on another platform, and Karpenter prefers Spot capacity wherever that is allowed.
+    Their images may not run on another platform, and they would move to nodes with a preferred label.
     """
-    return tuple(label for label in labels if label[0] not in (ARCH, OS) and label != (CAPACITY_TYPE, "spot"))
+    preferred = {(row.key, row.value) for row in PREFERRED_LABELS}
+    return tuple(label for label in labels if label[0] not in (ARCH, OS) and label not in preferred)
 
 
 def _terms_text(requirements: Requirements, keys: Sequence[str]) -> str:
