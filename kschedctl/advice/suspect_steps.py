@@ -314,6 +314,8 @@ def culprit_candidates(
     """Yield up to two tested fixes for a workload: one corrects a slip, and one undoes an intended change."""
     if trials.runs_left < MIN_RUNS:
         return
+    if pod.spec.scheduling_gates and (unchanged := trials.attempt([simulation], ())) and not unchanged.any_left:
+        return  # The trials assume that a controller removes the gates, so undoing anything would seem to help.
     for intended in (False, True):
         if culprit_and_result := _first_culprit(trials, simulation, key, (), intended=intended):
             culprit, result = culprit_and_result
