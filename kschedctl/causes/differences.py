@@ -185,7 +185,7 @@ def _mount_removals(difference: FieldDifference, document: Any) -> Iterator[Oper
         return
     spec_path = path[: path.index("volumes")]
     added_volumes = new if isinstance(new, list) else [new]
-    volume_names = {volume.get("name") for volume in added_volumes}
+    volume_names = {volume.get("name") for volume in added_volumes if isinstance(volume, dict)}
     for containers_field, mounts_field in product(("initContainers", "containers"), ("volumeMounts", "volumeDevices")):
         containers = value_at(document, pointer(*spec_path, containers_field)) or ()
         for container_index, container in enumerate(containers):
