@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.cycle.decision import Decision
     from kschedctl.scheduler.cycle.options import SchedulingOptions
     from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+    from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.simulator import Simulator
     from kschedctl.simulation.tracked_pod import TrackedPod
@@ -376,23 +377,13 @@ class SettledCluster(Subject, frozen=True):
             causes |= {pod.name: self.cluster.why_no_nodes for pod in pods_that_need_nodes(tracked_pods, stalled)}
         return causes
 
-    def _prepared_for_release(self) -> Iterator[TopLevel]:
-        """Yield what changes provide for the release, and so before it: new Namespaces and expandable classes."""
-        objects = self.result.api_state
-        yield from (
-            namespace for namespace in objects.all(Namespace) if not objects.loaded.find(Namespace, namespace.name)
-        )
-        yield from (
-            storage_class for storage_class in objects.all(StorageClass) if storage_class.allow_volume_expansion
-        )
-
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
         result = self.result
         spec = self.result.spec
         extra_scope = self.further
         if self.release is not None:
-            prepared = list(self._prepared_for_release()) if spec.changes else []
+            prepared = prepared_for_release(result.api_state) if spec.changes else []
             yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned, prepared)
         from kschedctl.whatif.changes.changes import DrainNodes, EvictPod, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -429,6 +420,15 @@ class SettledCluster(Subject, frozen=True):
             with_resizes=self.is_preparation or is_resizing or not result.session.deferred_resizes,
             refused=_refused_pods(result.tasks),
         )
+
+
+def prepared_for_release(changed: ApiState) -> list[TopLevel]:
+    """Return what changes provide for a release, and so before it: new Namespaces and expandable classes."""
+    namespaces = [
+        namespace for namespace in changed.all(Namespace) if not changed.loaded.find(Namespace, namespace.name)
+    ]
+    classes = [storage_class for storage_class in changed.all(StorageClass) if storage_class.allow_volume_expansion]
+    return [*namespaces, *classes]
 
 
 def _refused_pods(tasks: Iterable[TrackedPod]) -> list[tuple[Pod, tuple[RuleViolation, ...]]]:

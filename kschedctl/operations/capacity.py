@@ -29,6 +29,7 @@ from kschedctl.findings.subjects import (
     NodeAutoscaling,
     SettledCluster,
     adds_nodes,
+    prepared_for_release,
 )
 from kschedctl.findings.unread_kinds import why_inspected
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
@@ -65,7 +66,7 @@ from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import AddNode, Prioritize, Scale
 from kschedctl.whatif.changes.manifest_edits import manifest_edits, without_manifest_targets
-from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches
+from kschedctl.whatif.changes.object_changes import AddObject, cluster_changes, with_patches
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.evaluation.references import resolve_reference
@@ -132,7 +133,8 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     prepared = _with_changed_manifests(requested)
     long_running = _without_finished_hooks(prepared.release, cluster)
     sources = _replica_sources(prepared, long_running, question)
-    request = _fill_request(prepared, question, sources, long_running)
+    applied = _applied_release(requested, prepared.release)
+    request = _fill_request(prepared, question, sources, long_running, applied)
     change_caveats = list[Caveat]()
     explainer = _NextPodExplainer(header)
 
@@ -168,9 +170,7 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
         refused=filled.refused_pods,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
-    summary = cluster.checked(
-        with_caveats(header.cluster, *change_caveats), AppliedRelease(cluster.input, prepared.release), created_pods
-    )
+    summary = cluster.checked(with_caveats(header.cluster, *change_caveats), applied, created_pods)
     summary = _with_autoscaling(summary, cluster, filled, target_sets)
     report = capacity_report(
         request,
@@ -244,6 +244,7 @@ def _fill_request(
     question: CapacityQuestion,
     sources: Sequence[ReplicaSource],
     long_running: ManifestSet,
+    applied: AppliedRelease,
 ) -> FillRequest:
     counted_ids = {id(replica_source.source) for replica_source in sources}
     return FillRequest(
@@ -256,7 +257,7 @@ def _fill_request(
         other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
         target_sets=question.target,
         release=prepared.release,
-        refused=_refused_workloads(prepared.cluster, prepared.release),
+        refused=_refused_workloads(applied),
     )
 
 
@@ -369,8 +370,16 @@ def _blocked_workloads(
     return blocked.as_unschedulable(blocked_workloads)
 
 
-def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadKey, AdmissionRejection]:
-    responses = AppliedObjects(cluster.input, release).objections
+def _applied_release(requested: PreparedSimulation, release: ManifestSet) -> AppliedRelease:
+    """Describe the manifests for the checks, with the objects that the changes create ahead of them."""
+    applied = AppliedRelease(requested.cluster.input, release)
+    if not (release.objects and any(isinstance(change, AddObject) for change in requested.options.changes)):
+        return applied
+    return replace(applied, prepared=prepared_for_release(requested.changed))
+
+
+def _refused_workloads(applied: AppliedRelease) -> dict[WorkloadKey, AdmissionRejection]:
+    responses = AppliedObjects(applied.cluster, applied.release, prepared=applied.prepared).objections
     return {
         response.request.key: AdmissionRejection(response.reasons)
         for response in responses
