@@ -71,7 +71,8 @@ def commands_of_change(change: Change, definitions: Definitions, later_changes: 
             return [kubectl.create(target, manifest)]
         case Delete(reference):
             added_later = {later.reference for later in later_changes if isinstance(later, AddObject)}
-            return [_delete_command(target, live_object, is_created_again=reference in added_later)]
+            is_created_again = reference in added_later or definitions.file_of(target) is not None
+            return [_delete_command(target, live_object, is_created_again=is_created_again)]
         case EvictPod():
             return [_with_backup_of_bare_pod(target, live_object, kubectl.evict(target))]
         case Scale(_, replicas):
@@ -120,8 +121,8 @@ def _api_version_as_owner(target: Reference, cluster: Store, default: str) -> st
 def _delete_command(target: Reference, live_object: TopLevel | None, *, is_created_again: bool) -> str:
     """Return the command that deletes an object, after saving a copy unless a controller will replace the object.
 
-    Waiting for a deletion can hang if a controller reuses the name. So the command waits only if the fix itself
-    creates the object again, and needs the name to be free.
+    Waiting for a deletion can hang if a controller reuses the name. So the command waits only if the fix or the
+    release creates the object again, and needs the name to be free.
     """
     delete_without_waiting = kubectl.kubectl("delete", target, "--wait=false")
     if isinstance(live_object, Pod) and live_object.spec.node_name:

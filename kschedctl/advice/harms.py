@@ -117,6 +117,11 @@ def judged(
     return replace(step, harms=frozenset(harm for harm, _ in harms), consequence=consequence)
 
 
+def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:
+    """Return the harms of patching live objects of these kinds so that they let more pods through."""
+    return frozenset(_RULES[kind][0] for kind in kinds if kind in _RULES)
+
+
 def gives_way(steps: Iterable[StepDescription]) -> bool:
     """Return whether some steps must rank after harmless fixes, because one of them is harmful or a last resort.
 

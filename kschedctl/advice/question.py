@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import CandidateFix
@@ -40,7 +41,9 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.custom_workloads import PodTemplates
-from kschedctl.whatif.changes.changes import FailDomain
+from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes
+from kschedctl.whatif.changes.changes import Change, FailDomain
+from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
@@ -141,6 +144,19 @@ class TrialInputs(Struct, frozen=True):
     session: Session
     spec: SimulationSpec
     release: ManifestSet
+
+    def with_changes(
+        self, changes: Sequence[Change], applies: Callable[[TopLevel], bool], pod_templates: PodTemplates | None
+    ) -> TrialInputs:
+        """Apply each change to the manifests, the cluster or the autoscaler. See `WholeQuestion` for the rest."""
+        release = with_patches(self.release, changes, pod_templates)
+        spec = replace(
+            self.spec,
+            manifests=list(filter(applies, release.objects)),
+            release=release,
+            changes=[*self.spec.changes, *cluster_changes(release.objects, changes)],
+        )
+        return TrialInputs(with_autoscaler_changes(self.session, changes), spec, release)
 
 
 class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):

@@ -19,9 +19,7 @@ from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes
 from kschedctl.whatif.changes.change_entries import change_entry
-from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches
 from kschedctl.whatif.changes.patch_formats import PatchPathError
 from kschedctl.whatif.orders import Attempt, Question, attempts, compare_orders, is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -147,18 +145,12 @@ class Trials:
         return replace(simulation, question=ordered, unordered=unordered)
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
-        """Return the question's inputs with each change applied to the manifests, the cluster or the autoscaler."""
+        """Return the question's inputs with the changes of some steps."""
         if (key := _cache_key(steps)) not in self._inputs:
             question = self.question
             changes = [question.definitions.as_sent(change) for step in steps for change in step.changes]
-            release = with_patches(question.definitions.release, changes, question.pod_templates)
-            spec = replace(
-                question.spec,
-                manifests=list(filter(question.applies, release.objects)),
-                release=release,
-                changes=[*question.spec.changes, *cluster_changes(release.objects, changes)],
-            )
-            self._inputs[key] = TrialInputs(with_autoscaler_changes(question.session, changes), spec, release)
+            unchanged = TrialInputs(question.session, question.spec, question.definitions.release)
+            self._inputs[key] = unchanged.with_changes(changes, question.applies, question.pod_templates)
         return self._inputs[key]
 
 

@@ -172,12 +172,8 @@ def _changes_for_edit(
         case PodPatch():
             for target, remaining in template_patches.items():
                 yield from patch_changes(target, next(remaining), definitions)
-        case ObjectPatch(target, operations) if target.kind == "Node" and definitions.file_of(target) is None:
-            yield from _node_changes(target, operations, patched_nodes, definitions) or [
-                JsonPatch(target.path, operations)
-            ]
         case ObjectPatch(target, operations):
-            yield from patch_changes(target, operations, definitions)
+            yield from object_changes(target, operations, patched_nodes, definitions)
         case ObjectCreation(objects):
             yield from map(_addition, objects)
         case ObjectReplacement(obj):
@@ -188,6 +184,15 @@ def _changes_for_edit(
             pod = definitions.live_object(target)
             is_running = isinstance(pod, Pod) and pod.spec.node_name and not pod.is_terminating
             yield EvictPod(target.path) if is_running else Delete(target.path)
+
+
+def object_changes(
+    target: Reference, operations: Sequence[Operation], patched_nodes: dict[Reference, Node], definitions: Definitions
+) -> list[Change]:
+    """Like `patch_changes`, but cordon, label or taint a live Node if possible. See `_node_changes`."""
+    is_live_node = target.kind == "Node" and definitions.file_of(target) is None
+    node_changes = _node_changes(target, operations, patched_nodes, definitions) if is_live_node else []
+    return node_changes or patch_changes(target, operations, definitions)
 
 
 def _addition(obj: TopLevel) -> AddObject:
@@ -208,6 +213,12 @@ def _pod_recreations(target: PatchTarget, definitions: Definitions) -> list[Chan
 def pod_deletions(pods: Iterable[Pod]) -> list[Change]:
     """Return the changes that delete some pods."""
     return [Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pods]
+
+
+def with_unstarted_pods_deleted(changes: Sequence[Change], key: WorkloadKey, definitions: Definitions) -> list[Change]:
+    """Extend the changes of a pod template. A StatefulSet replaces no pod that has a node but has yet to start."""
+    pods = definitions.cluster.descendant_pods(key) if changes and key.kind == "StatefulSet" else ()
+    return merged_changes([*changes, *pod_deletions(pod for pod in pods if pod.status.phase == "Pending")])
 
 
 def merged_changes(changes: Sequence[Change]) -> list[Change]:

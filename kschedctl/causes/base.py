@@ -7,6 +7,7 @@ A cause is a frozen value that holds facts and words itself from them. For a pod
     settings()    the nodeSelector of Deployment shop/web
     candidates()  a patch that selects tier gold, which is reported only if a simulation shows that it helps
     hint()        advice in words, for when no fix passes its test
+    proposals()   that advice as changes, so that it is not given if it fails
 
 A subclass of `BlockCause` must define only `code` and `text`. `registry.py` lists the functions that detect causes.
 """
@@ -15,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,6 +26,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -115,7 +117,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         after_hint: A sentence about what remains to do after the hint, such as deleting the pending pod.
         remarks: Further facts, found after the cause.
         mismatches: The comparisons that failed, the likeliest fault first.
+        hint_names_candidates: Whether the hint asks for the same changes as the candidates, and so fails with them.
     """
+
+    hint_names_candidates: ClassVar[bool] = False
 
     code: str
     owner: NamedObject | None = None
@@ -218,6 +223,12 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Yield the cause's own fixes, the best first. By default, these are the fixes that its facts propose."""
         return (step for remark in (*self.details(), *self.remarks) for step in remark.candidates)
 
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """Return the alternative changes that `hint` asks for, if they are known. `workload` is the blocked one."""
+        from kschedctl.causes.steps.candidate import as_proposals  # Only a failure needs this import.
+
+        return as_proposals(self.candidates(), workload) if self.hint_names_candidates else ()
+
     def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
         """Return the cause, with other advice if the patch that it advises for a DaemonSet does not work.
 
@@ -272,6 +283,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
             return restoration.commands
         remark = last_remark_with_hint(self.remarks)
         return list(remark.commands) if remark else self.hint_commands()
+
+    def advice_proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """Return the changes with which to test `advice`."""
+        return () if self._restoration_advice() or last_remark_with_hint(self.remarks) else self.proposals(workload)
 
     def _restoration_advice(self) -> RestorationAdvice | None:
         """Return how to restore a label or resource, if the cause is that the cluster has lost one."""

@@ -28,6 +28,7 @@ from kschedctl.causes.volumes import (
     planned_nodes,
     provisioning,
     refused_claims,
+    release_order,
     shared_claims,
     unusable_claims,
 )
@@ -37,7 +38,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     refused_claims.refused_claim,
     provisioning.failed_provisioning,
-    provisioning.release_order,
+    release_order.release_order,
     rollouts.old_revision,
     provisioning.storage_capacity,
     other_pods.too_few_domains,

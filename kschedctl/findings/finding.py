@@ -141,7 +141,7 @@ class Finding(Struct, frozen=True):
         asides: The sentences of the evidence that only repeat `message`. The default view leaves them out.
         alternative: Replaces the check's `alternative`.
         follows_state: Whether a headline says what happens to the blocked workload before it gives `message`.
-        proposals: Alternative changes that may remove it. `next_step` is shown only if none passes its test.
+        proposals: `next_step` as alternative changes. One that passes its test becomes a fix.
     """
 
     check: CheckDefinition

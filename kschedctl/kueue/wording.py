@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.kueue.diagnosis import blocking_object, owner_key
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, WaitCode
 from kschedctl.kueue.workload_info import WorkloadInfo
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import add_op, split_pointer
+from kschedctl.objects.mismatch import Mismatch
+from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.objects.wording import Wording, describe_command, quotation
 
@@ -87,8 +91,8 @@ def unexplained_wait_wording(namespace: str, reason: str, evidence: tuple[str, .
     return Wording(reason, evidence, "Read the conditions of its Workload", (command,))
 
 
-def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
-    """Word the wait of a workload that is not admitted."""
+def wait_wording(manager: QueueManager, workload: WorkloadInfo, mismatches: Sequence[Mismatch] = ()) -> Wording:
+    """Word the wait of a workload that is not admitted. Its `mismatches` give the quota that would be enough."""
     waiting = workload.waiting
     source = workload.source
     queue = f"ClusterQueue {workload.cluster_queue}"
@@ -115,7 +119,38 @@ def wait_wording(manager: QueueManager, workload: WorkloadInfo) -> Wording:
     }
     reason, advice = (text.format_map(slots) for text in _REASON_AND_ADVICE.get(waiting.code, _INVALID))
     commands = (describe_command(*blocking_object(workload)),) if waiting.code in _NEEDS_INSPECTION else ()
-    return Wording(reason, tuple(evidence), advice, commands)
+    return Wording(reason, tuple(evidence), advice, commands, proposals=tuple(_proposals(workload, mismatches)))
+
+
+def _proposals(workload: WorkloadInfo, mismatches: Sequence[Mismatch]) -> Iterator[Proposal]:
+    """Yield the change of the ClusterQueue that the advice names, if its value is known."""
+    waiting = workload.waiting
+    queue = ("ClusterQueue", "", workload.cluster_queue)
+    if waiting.code is WaitCode.BEHIND_HEAD:
+        yield Proposal(
+            f"Set queueingStrategy: BestEffortFIFO in ClusterQueue {workload.cluster_queue}",
+            "Earlier workloads may then wait longer, so ask the queue's owner first.",
+            [ProposedPatch.of(queue, add_op("BestEffortFIFO", "spec", "queueingStrategy"))],
+            names_object=True,
+            other_advice="Give this workload a higher priority",
+        )
+    if waiting.code not in (WaitCode.EXCEEDS_MAXIMUM, WaitCode.QUOTA_IN_USE):
+        return
+    ends_by_itself = waiting.code is WaitCode.QUOTA_IN_USE
+    smaller_request = f"Request {_ceiling(waiting.problems)} for all its pods together"
+    quotas = {mismatch.has.path: mismatch for mismatch in mismatches if mismatch.has}
+    paths = (path for path in quotas if path.endswith("/nominalQuota"))
+    for flavor_paths in group_pairs((path.partition("/resources/")[0], path) for path in paths).values():
+        amounts = format_names([f"{quotas[path].required} {quotas[path].key}" for path in flavor_paths])
+        operations = (add_op(quotas[path].required, *split_pointer(path)) for path in flavor_paths)
+        yield Proposal(
+            f"Raise the nominalQuota of ClusterQueue {workload.cluster_queue} to {amounts}",
+            "Ask the quota's owner first.",
+            [ProposedPatch.of(queue, *operations)],
+            names_object=True,
+            other_advice="Wait for workloads to finish" if ends_by_itself else smaller_request,
+            is_workaround=ends_by_itself,
+        )
 
 
 def _request_per_pod(workload: WorkloadInfo) -> list[str]:

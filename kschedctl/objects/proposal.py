@@ -26,13 +26,23 @@ class ProposedPatch(ReportObject, frozen=True):
 
 
 class Proposal(ReportObject, frozen=True):
-    """Untested changes that may remove a finding. If they pass their test, they are also among the `fixes`."""
+    """The advice of a finding or a cause as changes. It may fail its test, so scripts must apply only `fixes`."""
 
     instruction: Annotated[str, doc("The changes as an instruction.")]
     consequence: Annotated[str, doc("What to expect, or to check first. May be empty.")] = ""
     patches: Annotated[list[ProposedPatch], doc("The objects to patch.")] = []
     new_objects: Annotated[list[dict[str, Any]], doc("The manifests of the objects to create.")] = []
     names_object: Annotated[bool, doc("Whether `instruction` itself says which object to patch.")] = False
+    deletions: Annotated[list[NamedObject], doc("The live objects to delete.")] = []
+    other_advice: Annotated[str, doc("The rest of `nextStep`, if that offers another way too. May be empty.")] = ""
+    prerequisite: Annotated[str, doc("What to do first if a rule that it adds blocks the pods. May be empty.")] = ""
+    is_workaround: Annotated[bool, doc("Whether `otherAdvice` and all other fixes come first.")] = False
+    is_test_only: Annotated[bool, doc("Whether the changes only test `nextStep`, and never become a fix.")] = False
 
     def __hash__(self) -> int:
         return hash(self.instruction)
+
+    @property
+    def is_repair(self) -> bool:
+        """Whether the search for fixes may build on it."""
+        return not (self.is_workaround or self.is_test_only)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from shlex import join
 from typing import Annotated
 
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import ReportObject, doc
 
 
@@ -13,10 +14,11 @@ class Wording(ReportObject, frozen=True):
 
     reason: Annotated[str, doc("The clause that completes a headline.")]
     evidence: Annotated[tuple[str, ...], doc("Whole sentences that support it.")] = ()
-    advice: Annotated[str, doc("What to do, if that cannot be simulated. May be empty.")] = ""
+    advice: Annotated[str, doc("What to do, in words. May be empty.")] = ""
     commands: Annotated[tuple[str, ...], doc("Shell commands for `advice`.")] = ()
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
     asides: Annotated[tuple[str, ...], doc("The sentences of `evidence` that the default view leaves out.")] = ()
+    proposals: Annotated[tuple[Proposal, ...], doc("The changes with which `advice` is tested.")] = ()
 
 
 def describe_command(kind: str, namespace: str, name: str = "") -> str:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.subjects import RepeatedQuestion
-from kschedctl.operations.doubt_fixes import fixable_doubt, fixes_for_doubt
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
@@ -53,8 +52,8 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
         find_blocked: Returns the blocked workloads, if they are not simply those of `result`.
         final_session: The cluster in which those are blocked, if it is not that of `result`.
         run_inspected: Repeats `main` in another session, for a preview of what node autoscalers would do.
-        ask_again: Runs the whole command with other changes. Set it if the answer takes more than `main`.
-        repeat: Does the same for a command whose answer is that of `main`. It serves to test the fix for a doubt.
+        ask_again: Runs the whole command with other changes, if it can be repeated.
+        is_answered_by_main: Whether `main` alone decides the answer, so that its trials verify a fix.
         supplies_nodes: Whether the command chooses new nodes itself, so that only a wrong setting needs a fix.
         wants_fixes: Whether to search for fixes. By default, a blocked workload or a refused field starts a search.
     """
@@ -68,7 +67,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
     final_session: Session | None = None
     run_inspected: Callable[[Session], SimulationResult] | None = None
     ask_again: Callable[[PreparedSimulation], DiagnosedReport] | None = None
-    repeat: Callable[[PreparedSimulation], DiagnosedReport] | None = None
+    is_answered_by_main: bool = False
     supplies_nodes: bool = False
     wants_fixes: bool | None = None
 
@@ -101,7 +100,7 @@ class DiagnosedQuestion(Generic[ReportT]):
             add_causes(question.result, prepared.cluster)  # before a check changes the cluster
         repeated = self._repeat_in_other_orders()
         self.report = build_report(repeated)
-        if repeated.changes is not None and question.ask_again is None:
+        if repeated.changes is not None and question.is_answered_by_main:
             fixes = order_fixes(repeated, self._result, prepared.release, self.report.verdict)
             self.report = replace(self.report, fixes=fixes)
         self._preview_autoscalers()
@@ -164,19 +163,29 @@ class DiagnosedQuestion(Generic[ReportT]):
         if self._wants_fixes():
             from kschedctl.reports.compat_keys import with_fixes
 
-            if question.ask_again is None:
+            if question.is_answered_by_main or question.ask_again is None:
                 advice = self._advice(prepared)
                 report = advice.with_workload_fixes(report, self.scale_up)
                 fixes = advice.fixes
             else:
                 fixes = self._fixes_asked_again(prepared, question.ask_again)
             report = with_fixes(report, fixes) if fixes else report
-        elif (repeat := question.repeat) and not report.fixes and (doubt := fixable_doubt(report)):
-            from kschedctl.reports.compat_keys import with_fixes
+        return self._with_tested_advice(report)
 
-            fixes = fixes_for_doubt(doubt, prepared, lambda changes: repeat(prepared.for_trial_of(changes)))
-            report = with_fixes(report, fixes)
-        return cast("ReportT", report)
+    def _with_tested_advice(self, report: ReportT) -> ReportT:
+        ask_again = self._question.ask_again
+        # The pass of another command has steps of its own, such as the nodes of a plan.
+        shows_advice = report.verdict == "no" or self._question.is_answered_by_main
+        if not (ask_again and shows_advice and report.has_proposals):
+            return report
+        from kschedctl.operations.advice_trials import AdviceTrials
+        from kschedctl.reports.diagnostic.subject import Answer
+
+        prepared = self._prepared
+        trials = AdviceTrials(
+            prepared.cluster, prepared.release, lambda changes: Answer.of(ask_again(prepared.for_trial_of(changes)))
+        )
+        return trials.run(Answer.of(report)).added_to(report)
 
     def _wants_fixes(self) -> bool:
         question = self._question

@@ -79,7 +79,18 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
         entry = cause_of_reason(reason, workload).entry(1, pod_record.pod.source)
         return blocked.with_blocked(replace(report, fixes=fixes.of(workload, reason)), settled, [entry])
 
-    return list(map(diagnosed, reports, pod_records))
+    return with_first_advice_tested(list(map(diagnosed, reports, pod_records)), cluster)
+
+
+def with_first_advice_tested(reports: Sequence[Explanation], cluster: Cluster) -> list[Explanation]:
+    """Test the advice of the first few reports on pods that workloads of the cluster lack."""
+    reports = list(reports)
+    indexes = [index for index, report in enumerate(reports) if report.blocked_workloads and report.has_proposals]
+    for index in indexes[:_MAX_SEARCHES]:
+        from kschedctl.operations.pod_advice_trials import with_tested_advice  # few reports have proposals
+
+        reports[index] = with_tested_advice(reports[index], cluster)
+    return reports
 
 
 def bound_pod_reports(

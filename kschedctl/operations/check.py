@@ -12,7 +12,6 @@ The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence, Set
-from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -56,12 +55,9 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    pass
 
-_MAX_SMALL_CLUSTER_PODS: Final = 3000
 _MAX_LINKS: Final = 4
-_FIXED_GROUPS: Final = 8
-_FIXED_GROUPS_IF_LARGE: Final = 3
 _QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
 """A queue exists to make workloads wait for these reasons."""
 
@@ -143,8 +139,15 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     open_groups = _open_groups(groups)
     if not (open_groups and cluster.options.fixes):
         return report
+    from kschedctl.operations.apply_changes import with_changes_applied  # a healthy cluster needs neither
+    from kschedctl.operations.check_fixes import with_fixes
+
+    def check_with(changes: Sequence[Change]) -> Check:
+        changed = with_changes_applied(risks.cluster, changes)
+        return check(changed.with_options(replace(changed.options, fixes=False)), question)
+
     observer.progress("Searching for fixes", 0, None)
-    return _with_fixes(report, open_groups, risks, question)
+    return with_fixes(report, open_groups, risks, check_with)
 
 
 def _with_unrelated_pods(cluster: Cluster, selects: Selects) -> Cluster:
@@ -382,66 +385,3 @@ def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
     if isinstance(entry.cause, StageCause):
         return RiskGroup(facts=[*cause.lines(), *waiting], next_step=cause.next_step)
     return RiskGroup(facts=[*cause.lines(), *waiting], diagnosis=cause)
-
-
-def _with_fixes(
-    report: Check, open_groups: Sequence[Sequence[FoundRisk]], risks: ClusterRisks, question: CheckQuestion
-) -> Check:
-    """Add the fixes of the first groups. The open groups lead the report, in the same order."""
-    from kschedctl.advice.answers import STILL_FAILS, within
-    from kschedctl.operations.risk_fixes import fixes_for_group  # a healthy cluster needs none of these
-    from kschedctl.reports.compat_keys import with_risk_fixes
-    from kschedctl.reports.suggest.build import fix_report
-
-    is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
-    count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
-    fixes_by_group = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    if report.failing:
-        fixes_by_group = [[within(fix, STILL_FAILS) for fix in group_fixes] for group_fixes in fixes_by_group]
-    combined = _combined_fix(report, fixes_by_group, risks, question) if is_small else None
-    if combined is not None and combined.is_complete:
-        fixes_by_group = [
-            [combined if fix.changes == combined.changes else fix for fix in group_fixes]
-            for group_fixes in fixes_by_group
-        ]
-    all_fixes = chain(filter(None, [combined]), *fixes_by_group)
-    fixes = [duplicates[0] for duplicates in grouped(all_fixes, lambda fix: repr(fix.changes))]
-    groups = [
-        with_risk_fixes(group, group_fixes, check_fails=bool(report.failing))
-        for group, group_fixes in zip(report.groups, fixes_by_group, strict=False)
-    ]
-    report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, fixes_by_group), fixes=list(map(fix_report, fixes)))
-
-
-def _combined_fix(
-    report: Check, fixes_by_group: Sequence[Sequence[Fix]], risks: ClusterRisks, question: CheckQuestion
-) -> Fix | None:
-    """Combine the first fixes of the failing groups, and verify them by running the whole check again."""
-    from kschedctl.advice.answers import CommandAnswer, for_all_failures
-    from kschedctl.operations.apply_changes import with_changes_applied
-
-    def ask(changes: Sequence[Change]) -> CommandAnswer:
-        changed = with_changes_applied(risks.cluster, changes)
-        after = check(changed.with_options(replace(changed.options, fixes=False)), question)
-        has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
-        return CommandAnswer(passes=after.verdict != "no", depends_on_order=has_race)
-
-    failing_groups = {risk.group for risk in report.failing}
-    first_fixes = [fixes[0] for index, fixes in enumerate(fixes_by_group) if fixes and index in failing_groups]
-    return for_all_failures(first_fixes, ask) if first_fixes else None
-
-
-def _merged_by_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]]) -> Check:
-    """Merge the groups that the same changes fix. They show different symptoms of one cause."""
-    keys = [
-        repr(group_fixes[0].changes) if group_fixes and group_fixes[0].removes_cause else index
-        for index, group_fixes in enumerate(fixes_by_group)
-    ]
-    keys += range(len(fixes_by_group), len(report.groups))
-    new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}
-    return replace(
-        report,
-        risks=[replace(risk, group=new_indexes[keys[risk.group]]) for risk in report.risks],
-        groups=[report.groups[keys.index(key)] for key in new_indexes],
-    )

@@ -427,6 +427,11 @@ class Cluster(Struct, frozen=True, dict=True):
         return replace(self, autoscaling=autoscaling_settings)
 
     @property
+    def can_ask_again(self) -> bool:
+        """Whether advice may be tested by repeating a command. That must not call extenders or the API server."""
+        return self.options.fixes and self.session.scheduler.transport is None and self.dry_run_client is None
+
+    @property
     def autoscales(self) -> bool:
         """Whether the nodes that autoscalers add count for verdicts."""
         return self.autoscaling is not None and self.autoscaling.enabled

@@ -175,7 +175,8 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         result=result,
         order_trials=[main],
         run_inspected=lambda session: run_drain(session)[0],
-        repeat=lambda changed: _drain(changed, question),
+        ask_again=lambda changed: _drain(changed, question),
+        is_answered_by_main=True,
         # A surge that works fixes the whole upgrade, and other fixes only one step.
         wants_fixes=None if result.succeeds else smallest_surge is None,
     )

@@ -190,6 +190,10 @@ def explain_request(
         report = _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
     with_fixes = search_limits is not None and evaluation_request.cluster.options.fixes
     report = _with_other_pods(report, evaluation_request, with_fixes=with_fixes)
+    if with_fixes and report.has_proposals:
+        from kschedctl.operations.pod_advice_trials import with_tested_advice  # few reports have proposals
+
+        report = with_tested_advice(report, evaluation_request.loaded_cluster, [evaluation_request])
     if not report.blocked_workloads:
         return report
     from kschedctl.reports.explain.pod_advice import with_pod_advice  # only a failure needs it
@@ -231,8 +235,9 @@ def _with_fixes(
     """Search for fixes if the scheduler rejects the pod, or if another stage refuses it."""
     if report.outcome in ("Unschedulable", "Gated"):
         report = replace(report, searched="fully" if search_limits is FULL_LIMITS else "briefly")
-    is_rejected = _wants_fixes(report, request)
     is_refused = any(entry.stage in ("apply", "create", "start") for entry in report.blocked_workloads)
+    # A pod that is never created does not wait for its scheduling gate.
+    is_rejected = _wants_fixes(report, request) and not (is_refused and report.outcome == "Gated")
     if not (is_rejected or is_refused):
         return report
     from kschedctl.operations.pod_fixes import fixes_for_pod, fixes_for_refused_pod  # only a failure needs them
@@ -242,7 +247,7 @@ def _with_fixes(
     preview = scale_up.preview if scale_up else None
     cause = rejection if isinstance(rejection, BlockCause) and not report.needs_preemption else None
     fixes = fixes_for_pod(request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
-    if is_refused and not fixes:
+    if (is_refused or report.outcome == "Invalid") and not fixes:
         fixes = fixes_for_refused_pod(request, report)
     elif is_rejected and (root := next((entry.root for entry in report.blocked_workloads), None)):
         from kschedctl.operations.root_fixes import fixes_at_root

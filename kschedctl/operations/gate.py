@@ -18,23 +18,19 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
 from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.doubt_fixes import fixable_doubt, fixes_for_doubt
-from kschedctl.operations.gate_scenario import ScenarioRun, run_scenario
+from kschedctl.operations.gate_scenario import ScenarioRun, report_of_runs, run_scenario
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.simulate import (
     SimulationQuestion,
 )
 from kschedctl.parallel import IN_PROCESS, Workers
-from kschedctl.reports.blocked import merged_entries
-from kschedctl.reports.gate.build import gate_report, scenario_error_result
+from kschedctl.reports.gate.build import scenario_error_result
 from kschedctl.reports.gate.model import Gate
-from kschedctl.reports.model import SchedulerSummary
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
@@ -127,28 +123,15 @@ def gate(
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
         runs.append(run(scenario))
-    fixes = [fix for scenario_run in runs for fix in scenario_run.fixes]
-    if fixes and scenarios[1:]:
-        from kschedctl.operations.scenario_fixes import for_all_scenarios
-
-        observer.progress("Verifying the fix with all scenarios", 0, None)
-        fixes = for_all_scenarios(
-            fixes, lambda changes: all(run(scenario, changes).report.passed for scenario in scenarios)
-        )
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
-    report_of = partial(_report_of, scheduler_summary(scheduler, options, None))
-    report = report_of(runs, fixes)
-    if (doubt := fixable_doubt(report)) is None:
+    summary = scheduler_summary(scheduler, options, None)
+    report = report_of_runs(summary, runs)
+    if not (report.has_proposals or any(scenario_run.fixes for scenario_run in runs)):
         return report
-    prepared = next(each.prepared for each in runs if each.prepared and doubt in each.report.caveats)
-    fixes = fixes_for_doubt(doubt, prepared, lambda changes: report_of([run(each, changes) for each in scenarios]))
-    return report_of(runs, fixes)
+    from kschedctl.operations.gate_fixes import report_with_fixes  # most passes have no advice
 
-
-def _report_of(scheduler: SchedulerSummary, runs: Sequence[ScenarioRun], fixes: Sequence[Fix] = ()) -> Gate:
-    blocked = merged_entries(scenario_run.blocked for scenario_run in runs)
-    return gate_report([scenario_run.report for scenario_run in runs], scheduler, fixes=fixes, blocked=blocked)
+    return report_with_fixes(report, runs, [partial(run, scenario) for scenario in scenarios], observer)
 
 
 def _check_arguments(

@@ -26,15 +26,17 @@ from kschedctl.operations.simulate import (
     simulate_without_report,
 )
 from kschedctl.parallel import Workers
+from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.gate.build import (
     ScenarioDiagnosis,
     change_impact,
+    gate_report,
     scenario_report,
     scenario_verdict,
 )
 from kschedctl.reports.gate.errors import error_text, skipped_document
-from kschedctl.reports.gate.model import ScenarioResult, ScenarioVerdict
-from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
+from kschedctl.reports.gate.model import Gate, ScenarioResult, ScenarioVerdict
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
@@ -110,6 +112,12 @@ def run_scenario(
     )
     fixes = [replace(fix, scenario=scenario.name) for fix in diagnosis.fixes]
     return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
+
+
+def report_of_runs(scheduler: SchedulerSummary, runs: Sequence[ScenarioRun], fixes: Sequence[Fix] = ()) -> Gate:
+    """Return the report on a gate with these scenarios. `fixes` are those for all of them."""
+    blocked = merged_entries(run.blocked for run in runs)
+    return gate_report([run.report for run in runs], scheduler, fixes=fixes, blocked=blocked)
 
 
 def diagnose_scenario(scenario: Scenario, baseline: Baseline) -> ScenarioDiagnosis:

@@ -11,7 +11,10 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.trials import trial_options
-from kschedctl.advice.workload_changes import deletion_clause, merged_changes, pod_deletions
+from kschedctl.advice.workload_changes import (
+    deletion_clause,
+    with_unstarted_pods_deleted,
+)
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep
@@ -31,8 +34,7 @@ from kschedctl.workloads.manifest_set import ManifestSet
 
 def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[Fix]:
     """Return the fixes with which a pod and all workloads that it waits for get their pods, or at least the root."""
-    if any(link.code != "PodAffinity" for link in root.links):
-        # No simulation shows what an agent, a webhook or a controller does once it runs.
+    if not root.is_simulated:
         return [within(fix, STILL_FAILS) for fix in _fixes_for_root_alone(request.loaded_cluster, root)[:1]]
     awaited = [link.waits_for for link in root.links]
     keys = [WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in awaited]
@@ -62,12 +64,10 @@ def fixes_by_deletion(cluster: Cluster, workload: WorkloadKey, pod: WorkloadKey,
 @best_effort
 def fixes_in_template(cluster: Cluster, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
     """Return the edit that the cause offers for pods that have a node but never start, if new pods then get one."""
-    for step in candidate_steps(_live_definitions(cluster), cause_of_reason(reason, workload)):
-        if step.changes and workload.kind == "StatefulSet":  # It replaces no pod that has yet to become ready.
-            pods = cluster.records.store.descendant_pods(workload)
-            deletions = pod_deletions(pod for pod in pods if pod.status.phase == "Pending")
-            changes = tuple(merged_changes([*step.changes, *deletions]))
-            step = replace(step, changes=changes, consequence=join_sentences(step.effect, deletion_clause(changes)))
+    definitions = _live_definitions(cluster)
+    for step in candidate_steps(definitions, cause_of_reason(reason, workload)):
+        changes = tuple(with_unstarted_pods_deleted(step.changes, workload, definitions))
+        step = replace(step, changes=changes, consequence=join_sentences(step.effect, deletion_clause(changes)))
         if fixes := _if_replacements_fit(cluster, workload, step):
             return fixes
     return []

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.placement_steps import placement_steps
 from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
@@ -22,7 +21,6 @@ from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
@@ -189,20 +187,14 @@ def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) 
     return [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
 
 
-def for_all_scenarios(fixes: Sequence[Fix], passes: Callable[[Sequence[Change]], bool]) -> list[Fix]:
-    """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
-    firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
-    is_promising = all(fix.is_complete for fix in firsts)
-    best = for_all_failures(firsts, lambda changes: CommandAnswer(is_promising and passes(changes)), _MAX_TRIALS)
-    return [best, *(fix for fix in fixes if fix.changes != best.changes)]
-
-
 def without_failed_advice(entry: Blocked, advice: Advice) -> Blocked:
     """Ask for nodes in place of a placement rule, if the trials show that no such rule passes."""
     if entry.workload not in map(named, advice.beyond_edits):
         return entry
-    step = (
-        "Add nodes that its pods can use where the scenario expects them, and run the gate again. "
-        "Editing the workload alone failed in a test"
+    cause = replace(
+        entry.cause,
+        failed_test="In a test, it was not enough to edit the workload.",
+        next_step="Add nodes that its pods can use where the scenario expects them, and run the gate again",
+        commands=[],
     )
-    return replace(entry, cause=replace(entry.cause, next_step=step, commands=[]))
+    return replace(entry, cause=cause)

@@ -17,7 +17,7 @@ from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
-from kschedctl.operations.bound_pods import StartFixes, bound_pod_reports
+from kschedctl.operations.bound_pods import StartFixes, bound_pod_reports, with_first_advice_tested
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_request
 from kschedctl.operations.pod_selection import PodEvaluationRequest, requests_for_pending_pods
@@ -254,6 +254,7 @@ class StuckWorkloads:
             else report
             for report in reports
         ]
+        reports = with_first_advice_tested(reports, self.cluster)
         if self.cluster.earlier is None:
             return reports
         from kschedctl.operations.since.single_pods import with_since

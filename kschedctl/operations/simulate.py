@@ -167,7 +167,7 @@ def _diagnose(
         summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
         return replace(report, cluster=summary, notes=notes, background_notes=background_notes)
 
-    def repeat(changed: PreparedSimulation) -> Simulation:
+    def ask_again(changed: PreparedSimulation) -> Simulation:
         changed_question = replace(question, changes=changed.options.changes, change_texts=None)
         return simulate_with_report(changed.cluster, changed_question, changed.release).report
 
@@ -178,7 +178,8 @@ def _diagnose(
         result=result,
         order_trials=[main] if repeats else [],
         run_inspected=lambda session: run_plan(session, options, spec),
-        repeat=None if spec.replay else repeat,  # The arrivals of a replay may have come from stdin.
+        ask_again=None if spec.replay else ask_again,  # The arrivals of a replay may have come from stdin.
+        is_answered_by_main=True,
         wants_fixes=None if result.succeeds else True,
     )
     diagnosis = DiagnosedQuestion(prepared, simulated, build_report)

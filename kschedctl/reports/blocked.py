@@ -32,6 +32,12 @@ class DiagnosedReport(Report, frozen=True, kw_only=True):
         entries = with_evidence(self.blocked_workloads, findings, fixes) if verdict == "no" else []
         force_setattr(self, "blocked_workloads", entries)
 
+    @property
+    def has_proposals(self) -> bool:
+        """Whether the advice of a finding or a cause can be tested."""
+        causes = (entry.leading_cause for entry in self.blocked_workloads)
+        return any(cause.proposals for cause in causes) or any(caveat.proposals for caveat in self.all_caveats())
+
 
 def named_workload(name: str) -> NamedObject:
     """Convert `[NAMESPACE/]KIND/NAME`."""

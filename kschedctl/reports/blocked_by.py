@@ -127,6 +127,7 @@ def wording_of(finding: Caveat) -> Wording | None:
         tuple(finding.commands),
         names_workload=not finding.follows_state,
         asides=tuple(finding.asides),
+        proposals=tuple(finding.proposals),
     )
 
 

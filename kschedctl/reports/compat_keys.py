@@ -57,6 +57,15 @@ def with_fixes(report: _Part, fixes: Sequence[Fix], key: str = "fixes", suggesti
     return replace(report, **fields)
 
 
+def with_further_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:
+    """Return a report, or a part of one, with fixes for the question after those that it has."""
+    fields: Any = report  # Each kind of report declares its own `fixes`.
+    reports = list(map(fix_report, fixes))
+    if hasattr(report, "remedies"):
+        report = replace(report, remedies=[*fields.remedies, *remedy_reports(reports)])
+    return replace(report, fixes=[*fields.fixes, *reports])
+
+
 def with_pod_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:
     """Return the report on a pod, or on equivalent ones, with their fixes."""
     return with_fixes(report, fixes, suggestions_key="suggestions")

@@ -56,6 +56,10 @@ StageName = Literal["evict", "apply", "create", "hold", "schedule", "start"]
 WeightName = Literal["blocker", "unknown", "note"]
 
 
+Proposals = Annotated[list[Proposal], doc("Its advice as alternative changes to test. Apply only `fixes`.")]
+FailedTest = Annotated[str, doc("How its advice has failed a test, which `nextStep` allows for. May be empty.")]
+
+
 class Caveat(ReportObject, frozen=True, kw_only=True):
     """A finding: a failure, or an assumption or limitation behind the result."""
 
@@ -82,7 +86,8 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     asks_for_edit: Annotated[bool, doc("Whether `nextStep` edits `source`, and `commands` only show the rule.")] = (
         False
     )
-    proposals: Annotated[list[Proposal], doc("Alternatives for the search to test. Apply only `fixes`.")] = []
+    proposals: Proposals = []
+    failed_test: FailedTest = ""
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.
@@ -105,7 +110,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     @property
     def suggests_changes(self) -> bool:
         """Whether it gives the search for fixes something to start from."""
-        return bool(self.settings or self.proposals)
+        return bool(self.settings) or any(proposal.is_repair for proposal in self.proposals)
 
     @property
     def voids_pass(self) -> bool:
@@ -173,6 +178,8 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     next_step_stops_pods: Annotated[bool, doc("Whether `nextStep` stops running pods.")] = False
     alternative: Annotated[str, doc("What to do in place of adding nodes. May be empty.")] = ""
     stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []
+    proposals: Proposals = []
+    failed_test: FailedTest = ""
 
     def __post_init__(self) -> None:
         # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.
@@ -204,6 +211,11 @@ class ChainRoot(ReportObject, frozen=True, kw_only=True):
         """Whether the chain leads back to this workload."""
         return self.code == "Cycle"
 
+    @property
+    def is_simulated(self) -> bool:
+        """Whether a simulation shows the wait end. None shows what an agent or a webhook does once it runs."""
+        return all(link.code == "PodAffinity" for link in self.links)
+
 
 class Blocked(ReportObject, frozen=True, kw_only=True):
     """A workload that does not get its pods, or whose pods cannot be evicted."""
@@ -215,6 +227,11 @@ class Blocked(ReportObject, frozen=True, kw_only=True):
     cause: BlockedCause
     waits_for: Annotated[NamedObject | None, doc("The blocked workload that it waits for, if any.")] = None
     root: Annotated[ChainRoot | None, doc("Where that leads. The root's settings come first in `cause`.")] = None
+
+    @property
+    def leading_cause(self) -> BlockedCause:
+        """The cause whose advice a screen shows: that at the end of its chain, or else its own."""
+        return self.root.cause if self.root and self.root.cause else self.cause
 
 
 BlockedList = Annotated[list[Blocked], doc("The workloads that make the verdict no, each with its cause.")]

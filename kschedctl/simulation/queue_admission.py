@@ -192,7 +192,7 @@ class QueueAdmission:
             text,
             settings=settings,
             mismatches=mismatches,
-            wording=wait_wording(self.manager, workload),
+            wording=wait_wording(self.manager, workload, mismatches),
         )
 
     def contradicting_record(self, workload: WorkloadInfo) -> str:

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.objects.mismatch import Mismatch
-from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.workloads import WorkloadKey
@@ -100,7 +99,6 @@ class BlockReason(Struct, frozen=True):
         shortages: The limits of a quota that one more pod exceeds.
         unset_in: The containers that lack the `unset_fields`, in words.
         unset_containers: The names of those containers.
-        proposals: Alternative changes that may remove the obstacle, for the search for fixes to test.
     """
 
     stage: Stage
@@ -118,7 +116,6 @@ class BlockReason(Struct, frozen=True):
     shortages: tuple[QuotaShortage, ...] = ()
     unset_in: str = ""
     unset_containers: tuple[str, ...] = ()
-    proposals: tuple[Proposal, ...] = ()
 
     @property
     def is_waiting(self) -> bool:

@@ -207,7 +207,7 @@ class Release:
             if isinstance(obj, WORKLOAD_TYPES)
         }
         # Among equal weights and names, Helm goes by kind, which puts Jobs and Pods after what they may need.
-        hooks = sorted(hooks, key=lambda hook: (self._weight(hook), hook.name, runs_to_completion(hook)))
+        hooks = sorted(hooks, key=lambda hook: (weight_of(hook, self.tool), hook.name, runs_to_completion(hook)))
         for position, hook in enumerate(hooks):
             name = hook.metadata.labels.get(RELEASE_LABEL, "")
             is_upgrade = any(
@@ -219,7 +219,7 @@ class Release:
             if usual_actions == {"install"} and phases != self._phases(hook, {"upgrade"}):
                 self.upgrade_hooks.append(hook)
             for phase in phases:
-                step = self._step(phase, self._weight(hook), 0 if self.tool.has_waves else position)
+                step = self._step(phase, weight_of(hook, self.tool), 0 if self.tool.has_waves else position)
                 step.objects.append(hook)
                 if self.tool.has_waves or runs_to_completion(hook):
                     step.awaited.append(hook)
@@ -227,8 +227,7 @@ class Release:
                     step.finishing.append(hook)
 
     def _phases(self, hook: TopLevel, actions: set[str]) -> set[Phase]:
-        annotation = next(key for key in self.tool.hooks if hook.metadata.annotations.get(key))
-        events = _values(hook.metadata.annotations[annotation], ignores_case=self.tool.ignores_case)
+        annotation, events = hook_events(hook, self.tool)
         if self.tool.other_events and events.difference(self.tool.hooks[annotation], self.tool.other_events):
             return set()
         return {
@@ -258,17 +257,26 @@ class Release:
 
     def _wave(self, obj: TopLevel) -> int:
         depth = parse_int(obj.metadata.annotations.get(BUNDLE_DEPTH, "0"), 64) or 0
-        return self._weight(obj) if self.tool.has_waves else depth
-
-    def _weight(self, obj: TopLevel) -> int:
-        """Return the first weight that is a number, or 0."""
-        annotations = obj.metadata.annotations
-        weights = (parse_int(annotations[key], 64) for key in self.tool.weights if key in annotations)
-        return next((weight for weight in weights if weight is not None), 0)
+        return weight_of(obj, self.tool) if self.tool.has_waves else depth
 
     def _is_excluded(self, obj: TopLevel) -> bool:
         is_created = self.has_option(obj, Option.CREATE_ONLY) and _identity(obj) in self._live
         return (is_created or self.has_option(obj, Option.SKIP)) and not self.is_hook(obj)
+
+
+def weight_of(obj: TopLevel, tool: DeployTool) -> int:
+    """Return an object's sync wave or hook weight: the first of those annotations that is a number, or 0."""
+    annotations = obj.metadata.annotations
+    weights = (parse_int(annotations[key], 64) for key in tool.weights if key in annotations)
+    return next((weight for weight in weights if weight is not None), 0)
+
+
+def hook_events(obj: TopLevel, tool: DeployTool) -> tuple[str, set[str]]:
+    """Return the annotation that makes an object a hook of a tool, and its events. Both are empty if it is none."""
+    for annotation in tool.hooks:
+        if value := obj.metadata.annotations.get(annotation):
+            return annotation, _values(value, ignores_case=tool.ignores_case)
+    return "", set()
 
 
 def is_hook(obj: TopLevel) -> bool:

@@ -6,22 +6,14 @@ from tests.gallery import causes, doubts
 from tests.support import chains, check_cases, karpenter
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, container, cron_job, gate, job, labeled, patched, web
+from tests.support.cases import Case, container, cron_job, gate, job, labeled, patched, web, with_fix
 from tests.support.check_clusters import app, hpa
-from tests.support.input_files import write_files
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 commands = pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 OS = "kubernetes.io/os"
 NODES = [m.node("a1"), m.node("b1", "b")]
 EVERY_TAINT = {"tolerations": [{"operator": "Exists"}]}
-
-
-def with_fix(case, fix):
-    """Return the report on the same question with the changes of a fix."""
-    changes = [change["entry"] for change in fix["changes"]]
-    write_files(fix={"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes", "changes": changes})
-    return case.run("--no-fixes", "--changes", "fix.json").report
 
 
 def passing_fixes(case):
@@ -60,6 +52,10 @@ WRONG_MANIFESTS = {
         cron_job(pod={"restartPolicy": None}),
         [[("restartPolicy", "OnFailure")], [("restartPolicy", "Never")]],
     ),
+    "choice that is called invalid": (
+        patched(m.stateful_set("db", 1, s.SPEC), spec={"podManagementPolicy": "Paralel"}),
+        [[("podManagementPolicy", "Parallel")]],
+    ),
     "one of many values": (web(dnsPolicy="Quick"), []),
     "forbidden field": (web(activeDeadlineSeconds=60), [[("activeDeadlineSeconds", None)]]),
     "two errors": (
@@ -67,7 +63,14 @@ WRONG_MANIFESTS = {
         [[("restartPolicy", "Always"), ("activeDeadlineSeconds", None)]],
     ),
     "error at the parent": (patched(AGENT, spec={"updateStrategy": {"type": "ondelete"}}), [[("type", "OnDelete")]]),
-    "error at another path": (web(os={"name": "Linux"}), []),
+    "error at another path": (web(os={"name": "Linux"}), [[("name", "linux")]]),
+    "error at a path that does not exist": (
+        web(
+            volumes=[{"name": "v", "emptyDir": {}}],
+            **container(volumeMounts=[{"name": "v", "mountPath": "/v", "mountPropagation": "none"}]),
+        ),
+        [],
+    ),
     "request above its limit": (web(**ABOVE_LIMIT), [[("cpu", "2")], [("cpu", "1")]]),
     "limit without a unit": (web(**memory("256m", "512m")), [[("memory", "512Mi"), ("memory", "256Mi")]]),
     "request above a limit without a unit": (web(**memory("256Mi", "512m")), [[("memory", "512Mi")]]),
@@ -105,13 +108,14 @@ def test_repeated_entry_is_removed_only_if_it_has_no_effect(fields, expected):
     assert list(map(edits, report["fixes"])) == expected
 
 
-def test_invalid_bare_pod_is_edited():
-    case = Case("gate", NODES, [m.pod("solo", m.pod_spec(100, restartPolicy="never"))])
+@commands
+def test_invalid_bare_pod_is_edited(command):
+    case = Case(command, NODES, [m.pod("solo", m.pod_spec(100, restartPolicy="never"))])
 
     (fix,) = case.run().report["fixes"]
 
     assert edits(fix) == [("restartPolicy", "Never")]
-    assert with_fix(case, fix)["passed"]
+    assert open_doubts(with_fix(case, fix)) in ([], ["no-pods"])
 
 
 def test_misspelled_namespace_is_not_created():
@@ -279,6 +283,19 @@ def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(comma
     fixes = passing_fixes(karpenter_case(command, requirement, workload))
 
     assert [edits(fix) for fix in fixes if fix["changes"][0]["object"]["kind"] == "NodePool"] == expected
+
+
+@pytest.mark.parametrize(("name", "is_editable"), [("general-purpose", False), ("general", True)])
+def test_built_in_node_pool_is_never_patched(name, is_editable):
+    node_class = {"group": "eks.amazonaws.com", "kind": "NodeClass", "name": "default"}
+    pool = karpenter.pool(karpenter.requirement(CPUS, "Lt", "5"))
+    pool = patched(pool, metadata={"name": name}, spec={"template": {"spec": {"nodeClassRef": node_class}}})
+    command = "gate --autoscale --instance-types types.json"
+
+    report = Case(command, karpenter.cluster(pool), [karpenter.web(cpu="10")], types=karpenter.EC2_TYPES).run().report
+
+    patched_kinds = {change["object"]["kind"] for fix in report["fixes"] for change in fix["changes"]}
+    assert ("NodePool" in patched_kinds) is is_editable
 
 
 def open_doubts(report):

@@ -286,6 +286,27 @@ def test_min_available_fix_unblocks_drain_of_job_pods(cluster):
     assert "minAvailable" in run_drain_fix(cluster, "pdb")
 
 
+@pytest.mark.parametrize("kind", ["Deployment", "Job"])
+def test_deleting_the_live_object_lets_an_immutable_field_change(cluster, kind):
+    cluster.add_nodes("a1")
+    workload = web(kind, m.pod_spec(500))
+    cluster.apply(workload)
+    cluster.expect(web=Pods(running=1))
+    workload["metadata"]["namespace"] = cluster.namespace
+    labels = workload["spec"]["template"]["metadata"]["labels"] = {"app": "web", "tier": "front"}
+    if kind == "Deployment":
+        workload["spec"]["selector"] = {"matchLabels": labels}
+    release = cluster.directory / "release.json"
+    release.write_text(json.dumps(workload))
+
+    fix = cluster.snapshot().predict("gate", "-f", str(release)).report["fixes"][-1]
+
+    assert fix["kinds"] == ["workaround"]
+    cluster.shell(fix["steps"][0]["commands"][0])
+    cluster.shell(f"kubectl apply -f {release}")
+    cluster.expect(web=Pods(running=1))
+
+
 def test_new_namespace_lets_the_release_through(cluster):
     namespace = f"reporting-for-{cluster.namespace}"
     release = cluster.directory / "release.json"

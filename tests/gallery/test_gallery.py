@@ -46,9 +46,9 @@ def class_by_reason(monkeypatch):
     names = {}
     in_words = build._cause_in_words
 
-    def record(cause):
+    def record(cause, workload):
         names[cause.text()] = type(cause).__name__
-        return in_words(cause)
+        return in_words(cause, workload)
 
     monkeypatch.setattr(build, "_cause_in_words", record)
     return names

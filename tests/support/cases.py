@@ -41,6 +41,13 @@ def gate(expectations, cluster, release=(), options="", **files):
     return Case(f"gate scenario.json {options}", cluster, release, scenario=scenario(expectations), **files)
 
 
+def with_fix(case, fix):
+    """Return the report on the same question with the changes of a fix."""
+    changes = [change["entry"] for change in fix["changes"]]
+    write_files(fix={"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes", "changes": changes})
+    return case.run("--no-fixes", "--changes", "fix.json").report
+
+
 def parsed(*objects):
     """Return typed objects, as the program reads them from a cluster file."""
     return list(load(["-"], stdin=io.BytesIO(json.dumps(m.as_list(objects)).encode())).objects)

@@ -48,9 +48,9 @@ def validate_claim_spec(spec: Field, gates: AdmissionGates) -> Problems:
 def _validate_access_modes(access_modes: Field) -> Problems:
     if not access_modes.items:
         yield access_modes.required("at least 1 access mode is required")
-    for access_mode in access_modes.strings:
-        if access_mode not in _ACCESS_MODES:
-            yield Field(access_modes.path, access_mode).unsupported(_ACCESS_MODES)
+    for access_mode in access_modes.items:
+        if access_mode.text not in _ACCESS_MODES:
+            yield access_modes.as_own(access_mode.unsupported(_ACCESS_MODES))
     if _READ_WRITE_ONCE_POD in access_modes.strings and len(set(access_modes.strings) & set(_ACCESS_MODES)) > 1:
         yield access_modes.forbidden(f"may not use {_READ_WRITE_ONCE_POD} with other access modes")
 

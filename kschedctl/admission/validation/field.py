@@ -142,9 +142,12 @@ class Field(Struct):
             return ()
         return tuple(map(self.edit_to, choice_by_lowercase.values()))
 
+    def with_choices(self, problem: FieldProblem, choices: Sequence[str]) -> FieldProblem:
+        """Return an error with the instruction and the edits that set this field to one of its valid values."""
+        return replace(problem, correction=self._instruction_to_choose(choices), edits=self._edits_to_choose(choices))
+
     def _asking_to_choose(self, message: str, choices: Sequence[str]) -> FieldProblem:
-        correction = self._instruction_to_choose(choices)
-        return FieldProblem(self.path, message, correction=correction, edits=self._edits_to_choose(choices))
+        return self.with_choices(FieldProblem(self.path, message), choices)
 
     def required(self, error_detail: str = "", choices: Sequence[str] = ()) -> FieldProblem:
         """Return a `Required value` error. `choices` are the valid values, if `error_detail` lists them."""
@@ -183,6 +186,10 @@ class Field(Struct):
     def unsupported(self, supported_values: Sequence[str]) -> FieldProblem:
         """Return an `Unsupported value` error."""
         return self._asking_to_choose(field_errors.unsupported_value(self.text, supported_values), supported_values)
+
+    def as_own(self, problem: FieldProblem) -> FieldProblem:
+        """Report the error of another field at this one's path, as the API server may. Its edits keep their path."""
+        return replace(problem, path=self.path)
 
     def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""

@@ -161,13 +161,15 @@ def _validate_stateful_set(manifest: _Manifest) -> Problems:
         for claim in spec["volumeClaimTemplates"].items:
             yield from validate_claim_spec(claim["spec"], gates)
     if spec["podManagementPolicy"].text not in ("", "OrderedReady", "Parallel"):
-        yield spec["podManagementPolicy"].invalid("must be 'OrderedReady' or 'Parallel'")
+        problem = spec["podManagementPolicy"].invalid("must be 'OrderedReady' or 'Parallel'")
+        yield spec["podManagementPolicy"].with_choices(problem, ("OrderedReady", "Parallel"))
     if strategy["type"].text in ("OnDelete", "Recreate" if gates.stateful_set_recreate else "OnDelete"):
         if strategy["rollingUpdate"].is_set:
             yield strategy["rollingUpdate"].invalid("only allowed for updateStrategy 'RollingUpdate'")
     elif strategy["type"].text not in ("", "RollingUpdate"):
         others = ", 'OnDelete', or 'Recreate'" if gates.stateful_set_recreate else " or 'OnDelete'"
-        yield strategy.invalid(f"must be 'RollingUpdate'{others}")
+        problem = strategy.invalid(f"must be 'RollingUpdate'{others}")
+        yield strategy["type"].with_choices(problem, ("RollingUpdate", "OnDelete"))
     yield from validate_nonnegative(strategy["rollingUpdate"]["partition"])
     if gates.stateful_set_max_unavailable and (limit := strategy["rollingUpdate"]["maxUnavailable"]).is_set:
         yield from _validate_percentages(strategy["rollingUpdate"], "maxUnavailable")

@@ -174,7 +174,7 @@ def _validate_pod_level_name(field: Field, gates: AdmissionGates) -> Problems:
     problems = list(_validate_resource_name(field, gates))
     yield from problems
     if not problems and not is_pod_level_resource(field.text):
-        yield field.unsupported(_POD_LEVEL_NAMES)
+        yield replace(field.unsupported(_POD_LEVEL_NAMES), edits=())  # the key is wrong, and not its value
 
 
 def _validate_resource_name(field: Field, gates: AdmissionGates) -> Problems:

@@ -74,11 +74,11 @@ def validate_resize_policies(container: Field, pod_policy: str, gates: Admission
         if resource in seen_resources:
             yield policy.duplicate(resource)
         seen_resources.add(resource)
-        for policy_value, supported_values in ((resource, _RESIZABLE_RESOURCES), (restart_policy, _RESIZE_POLICIES)):
-            if not policy_value:
+        for name, supported_values in (("resourceName", _RESIZABLE_RESOURCES), ("restartPolicy", _RESIZE_POLICIES)):
+            if not policy[name].text:
                 yield resize_policies.required()
-            elif policy_value not in supported_values:
-                yield Field(resize_policies.path, policy_value).unsupported(supported_values)
+            elif policy[name].text not in supported_values:
+                yield resize_policies.as_own(policy[name].unsupported(supported_values))
         if pod_policy == "Never" and restart_policy != "NotRequired":
             prefix = "pod " if gates.facts.resize_error_says_pod else ""
             error_detail = f"must be 'NotRequired' when {prefix}`restartPolicy` is 'Never'"

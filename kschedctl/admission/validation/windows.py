@@ -103,7 +103,7 @@ def validate_os_fields(spec: Field, containers: list[Field]) -> Problems:
     if not os_name.text:
         yield os_name.required()
     elif os_name.text not in _OPERATING_SYSTEMS:
-        yield Field(spec["os"].path, os_name.text).unsupported(_OPERATING_SYSTEMS)
+        yield spec["os"].as_own(os_name.unsupported(_OPERATING_SYSTEMS))
     elif os_name.text == "linux":
         for owner in (spec, *containers):
             windows_options = owner["securityContext"]["windowsOptions"]

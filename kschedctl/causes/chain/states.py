@@ -19,8 +19,10 @@ from kschedctl.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -53,11 +55,23 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
         return f"Scale {self.workload.in_words} up. If it is retired, remove what depends on it"
 
     def hint_commands(self) -> list[str]:
-        """See `BlockCause.hint_commands`. A custom resource may have no scale subresource."""
+        """See `BlockCause.hint_commands`."""
         kind, namespace, name = self.workload
-        if kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
+        if not self._is_scalable:
             return []
         return [kubectl_command("scale", kind.lower(), name, "--replicas=1", namespace=namespace)]
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """See `BlockCause.proposals`."""
+        if not self._is_scalable:
+            return ()
+        patch = ProposedPatch.of(workload, add_op(1, "spec", "replicas"))
+        return [Proposal(f"Scale {workload.in_words} up", patches=[patch], is_test_only=True)]
+
+    @property
+    def _is_scalable(self) -> bool:
+        """A custom resource may have no scale subresource."""
+        return self.workload.kind in ("Deployment", "ReplicaSet", "StatefulSet")
 
 
 class StuckTerminating(BlockCause, frozen=True, kw_only=True):

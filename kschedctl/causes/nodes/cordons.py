@@ -41,6 +41,8 @@ from kschedctl.workloads.readiness import is_ready
 class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
     """The drains of cordoned `nodes` wait, through `pdbs`, for pending pods that need those same nodes."""
 
+    hint_names_candidates = True
+
     code: str = "Deadlock"
     names_fault: bool = True
     fix_order: FixOrder = FixOrder.HINT_THEN_TESTED

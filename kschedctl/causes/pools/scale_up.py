@@ -31,12 +31,13 @@ from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import add_op, split_pointer
+from kschedctl.objects.json_patch import add_op, remove_op, split_pointer
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
@@ -44,6 +45,7 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.own_pools import OwnPools, is_at_limit, own_pools
+from kschedctl.workloads import WorkloadKey
 
 NODE_CHANGES: Final = frozenset(
     {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
@@ -58,6 +60,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
     `node_pool` is the pool's object, if it is Karpenter's and the simulated cluster is still at hand.
     """
+
+    hint_names_candidates = True
 
     code: str = "NodePool"
     names_fault: bool = True
@@ -131,6 +135,13 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         yield from super().candidates()
         if self.node_pool is not None:
             yield from requirement_fixes(self.node_pool, self.reason.missing_labels)
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """Test the advice to raise a NodePool's limit by removing its limits, since it names no new value."""
+        if self.node_pool is None or not is_at_limit(self.reason):
+            return super().proposals(workload)
+        patch = ProposedPatch.of(("NodePool", "", self.node_pool.name), remove_op("spec", "limits"))
+        return [Proposal(f"Lift the limits of NodePool {self.node_pool.name}", patches=[patch], is_test_only=True)]
 
 
 def _refusal_text(reason: NoScaleUpReason) -> str:
@@ -349,6 +360,8 @@ def _reducible_request(facts: PodFacts, reason: NoScaleUpReason) -> Setting | No
 
 class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
     """The pod tolerates the taints of an empty node group, but selects another value of one of its labels."""
+
+    hint_names_candidates = True
 
     label: str
     selected: str

@@ -7,22 +7,28 @@ A class supplies advice in words (`hint`), and may supply fixes to test by simul
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, Self
+
+from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.admission.refusal_wording import priority_quota, refusal_wording
 from kschedctl.admission.rejection import RequiredValues
-from kschedctl.causes.base import named
-from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.stages.base import SettledState, StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import value_text
-from kschedctl.objects.json_patch import pointer, split_pointer
+from kschedctl.objects.core import LimitRange
+from kschedctl.objects.json_patch import add_op, pointer, split_pointer, to_document, value_at
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.object_changes import AddObject
+from kschedctl.whatif.template_proposals import template_proposals
+from kschedctl.workloads import WorkloadKey
 
 _FIELD_BY_MISSING_KIND: Final = {
     "ServiceAccount": "serviceAccountName",
@@ -105,6 +111,28 @@ class OutsideLimitRange(AdmissionDenied, frozen=True, kw_only=True):
     rule_kind = "LimitRange"
     is_lasting = True
     field: str = "spec.limits"
+    bound: str = ""
+    """The minimum or maximum that the pod breaks, if that is the conflict."""
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
+        """Also look up the `bound`."""
+        cause = super().in_cluster(entry, cluster)
+        objects = cluster.session.cluster.objects
+        for setting in self.reason.settings:
+            if setting.object is None or {"min", "max"}.isdisjoint(split_pointer(setting.path)):
+                continue
+            if limit_range := objects.find(LimitRange, setting.object.name, self.workload.namespace):
+                return replace(cause, bound=str(value_at(to_document(limit_range), setting.path) or ""))
+        return cause
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """Test the advice with the value at the bound, if just one field of the pod breaks it."""
+        paths = {setting.path for setting in self.reason.settings if setting.object is None}
+        if not self.bound or len(paths) != 1:
+            return ()
+        field = split_pointer(paths.pop())
+        proposals = template_proposals(workload, f"Set {field[-1]} to {self.bound}", "", add_op(self.bound, *field))
+        return [replace(proposal, is_test_only=True) for proposal in proposals if "resources" in field[:-2]]
 
     def _rule_hint(self) -> str:
         if (blocker := self.reason.blocker) is None or blocker.kind != self.rule_kind:
@@ -153,6 +181,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
         "Set the fields that the message names. If the pods need those privileges, ask for a namespace whose "
         f"{ENFORCE_LABEL} label allows them"
     )
+    hint_names_candidates = True
     is_lasting = True
 
     def candidates(self) -> Iterator[CandidateStep]:

@@ -6,7 +6,7 @@ For example, admission reports `serviceaccount "web" not found`. The cause keeps
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
 
 from msgspec.structs import replace
@@ -15,6 +15,7 @@ from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark, named
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import BlockReason
@@ -120,6 +121,10 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
     def hint_commands(self) -> list[str]:
         """Return the commands of the wording, unless other advice has replaced the advice that they belong to."""
         return list(self.words.commands) if self.hint() == self.words.advice else []
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """Prefer the proposals that come with the wording."""
+        return self.words.proposals or super().proposals(workload)
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

@@ -7,17 +7,19 @@ names db-1 and says what is wrong with that pod.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import matches_any_term
-from kschedctl.objects.well_known import ZONE
+from kschedctl.objects.well_known import OUT_OF_SERVICE_TAINT, ZONE
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.slow_starts import unready_pod_wording
 from kschedctl.simulation.stages import Stage
@@ -25,11 +27,17 @@ from kschedctl.simulation.start_wording import start_wording
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import volume_affinities
 from kschedctl.whatif.shortfall_wording import terminating_wording
+from kschedctl.whatif.template_proposals import leave_failed_nodes
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.causes.stages.base import SettledState
     from kschedctl.simulation.controllers.rollout import RolloutResult
+
+_RELEASE_PODS: Final = (
+    "Once the node is certainly shut down, delete the Node or taint it with "
+    "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+)
 
 
 class WaitsForPod(StageCause, frozen=True, kw_only=True):
@@ -109,11 +117,17 @@ class EarlierReplica(WaitsForPod, frozen=True, kw_only=True):
 
 
 class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
-    """A pod is not replaced until it is gone. `lost_volume` says why its replacement could not run either."""
+    """A pod is not replaced until it is gone.
+
+    Attributes:
+        lost_volume: Why its replacement could not run either.
+        failed_nodes: The nodes that are down after the simulation, and still have pods of the workload.
+    """
 
     is_typed_by_code = True
 
     lost_volume: Wording | None = None
+    failed_nodes: tuple[str, ...] = ()
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Also check whether a node that works after the simulation can use the pod's volumes."""
@@ -122,7 +136,10 @@ class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
             return cause
         store = cluster.result.api_state
         pod = store.pod((self.workload.namespace, self.awaited_name()))
-        return replace(cause, lost_volume=_lost_volume_wording(pod, store)) if pod else cause
+        hosts = {replica.spec.node_name for replica in store.descendant_pods(self.workload)}
+        failed_nodes = tuple(node.name for node in store.all(Node) if node.name in hosts and node.is_down)
+        lost_volume = _lost_volume_wording(pod, store) if pod else None
+        return replace(cause, lost_volume=lost_volume, failed_nodes=() if entry.during else failed_nodes)
 
     def own_words(self) -> Wording:
         """Explain that the old pod is stuck on an unreachable node, and how to release the pod."""
@@ -131,13 +148,16 @@ class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
         blocker = self.reason.blocker
         if blocker is None or blocker.kind != "Pod":
             return super().own_words()
+        # The failure may be imagined, so a command to paste would take a healthy node out of service.
+        taint = add_op({"key": OUT_OF_SERVICE_TAINT, "effect": "NoExecute"}, "spec", "taints", "-")
+        patches = [ProposedPatch.of(("Node", "", name), taint) for name in self.failed_nodes]
+        release = Proposal(_RELEASE_PODS, patches=patches, is_test_only=True)
         return Wording(
             f"its old pod {blocker.name} never finishes terminating, and the replacement waits for that",
             ("A pod on an unreachable node stays, since only its kubelet can confirm that it has stopped.",),
-            self.awaited.advice
-            or "Once the node is certainly shut down, delete the Node or taint it with "
-            "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+            self.awaited.advice or _RELEASE_PODS,
             self.awaited.commands,
+            proposals=(release,) if self.failed_nodes else (),
         )
 
 
@@ -175,12 +195,19 @@ class NeverEvicted(StageCause, frozen=True, kw_only=True):
     )
 
     field: str = "spec.tolerations"
+    removals: tuple[Proposal, ...] = ()
+
+    def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
+        """Also look up the tolerations to remove."""
+        removals = leave_failed_nodes(self.workload, cluster.result.api_state) if cluster.result else ()
+        return replace(super().in_cluster(entry, cluster), removals=tuple(removals))
 
     def own_words(self) -> Wording:
         """See `StageCause.own_words`."""
         return Wording(
             "its pod tolerates an unreachable node forever, so it is never evicted or replaced",
             ("Its toleration of node.kubernetes.io/unreachable:NoExecute has no tolerationSeconds.",),
+            proposals=self.removals,
         )
 
 

@@ -5,9 +5,17 @@ For example, a pod with a scheduling gate stays Pending on an empty cluster unti
 
 from __future__ import annotations
 
+from typing import Final
+
+from msgspec.structs import replace
+
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.objects.json_patch import remove_op
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.wording import Wording
+from kschedctl.whatif.template_proposals import template_proposals
+
+_HOW_TO_SIMULATE: Final = "If it is based on kube-scheduler, pass its configuration with --scheduler-config"
 
 
 class QueueHolds(StageCause, frozen=True, kw_only=True):
@@ -45,9 +53,16 @@ class OtherScheduler(StageCause, frozen=True, kw_only=True):
     def own_words(self) -> Wording:
         """Name the scheduler that the pod asks for, and say how to check or simulate that scheduler."""
         name = f"the scheduler {self.pod.spec.scheduler_name}" if self.pod else "another scheduler"
+        removals = template_proposals(
+            self.workload,
+            "Remove spec.schedulerName",
+            "The pods then lose whatever that scheduler does for them, such as starting them together.",
+            remove_op("spec", "schedulerName"),
+        )
+        inspection = f"Check that it runs. {_HOW_TO_SIMULATE}"
         return Wording(
             f"its schedulerName asks for {name}, not for default-scheduler",
             ("Unless that scheduler runs in the cluster, the pod stays Pending without any Event.",),
-            "Check that it runs, or remove spec.schedulerName. If it is based on kube-scheduler, pass its "
-            "configuration with --scheduler-config",
+            f"Check that it runs, or remove spec.schedulerName. {_HOW_TO_SIMULATE}",
+            proposals=tuple(replace(removal, other_advice=inspection, is_workaround=True) for removal in removals),
         )

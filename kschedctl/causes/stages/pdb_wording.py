@@ -10,14 +10,17 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 
 from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState, is_healthy, split_by_scale
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.disruption.drain import BlockingPdb
+from kschedctl.workloads import workload_key
 from kschedctl.workloads.readiness import is_ready
 
 
@@ -35,7 +38,18 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
     reason = f"PDB {pdb.name} allows no eviction, because {no_eviction_clause(pdb)}"
-    return Wording(reason, tuple(evidence), advice, tuple(commands))
+    return Wording(reason, tuple(evidence), advice, tuple(commands), proposals=tuple(_relaxations(pdb, blocking)))
+
+
+def _relaxations(pdb: PdbState, blocking: BlockingPdb) -> Iterator[Proposal]:
+    """Yield the test of the advice for a PDB that is only too strict. It may protect a pod that fits nowhere else."""
+    if blocking.pending_pods or not 0 < pdb.expected_pods <= pdb.healthy <= pdb.desired_healthy:
+        return
+    operations = [add_op(1, "spec", "maxUnavailable")]
+    if pdb.source.spec.min_available is not None:
+        operations.append(remove_op("spec", "minAvailable"))
+    patch = ProposedPatch.of(workload_key(pdb.source), *operations)
+    yield Proposal(f"Let PDB {pdb.name} allow one disruption", patches=[patch], is_test_only=True)
 
 
 def no_eviction_clause(pdb: PdbState) -> str:

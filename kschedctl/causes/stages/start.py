@@ -75,6 +75,7 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
 class SchedulerBypassed(StageCause, frozen=True, kw_only=True):
     """A PVC waits for the scheduler to select a node, but its pod sets `nodeName`."""
 
+    hint_names_candidates = True
     is_typed_by_code = True
 
     def candidates(self) -> Iterator[CandidateStep]:

@@ -21,7 +21,9 @@ from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, StepDescription
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject
+from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change
@@ -114,3 +116,24 @@ def edits_of(steps: Iterable[CandidateStep]) -> list[Edit]:
 def pod_patches(steps: Iterable[CandidateStep]) -> list[list[Operation]]:
     """Return each JSON Patch that some candidates apply to the pod itself, in order."""
     return [list(edit.operations) for edit in edits_of(steps) if isinstance(edit, PodPatch)]
+
+
+def as_proposals(steps: Iterable[CandidateStep], workload: WorkloadKey) -> list[Proposal]:
+    """Return the candidates that only patch objects, as the tests of a hint that asks for the same changes.
+
+    They do not become fixes that way. Only the search for fixes weighs a candidate's risks.
+    """
+    from kschedctl.whatif.template_proposals import in_template  # Few causes have such a hint.
+
+    proposals = []
+    for step in steps:
+        patches = []
+        for edit in step.edits:
+            if isinstance(edit, ObjectPatch):
+                target = edit.target
+                patches.append(ProposedPatch.of((target.kind, target.namespace, target.name), *edit.operations))
+            elif isinstance(edit, PodPatch) and (operations := in_template(workload, edit.operations)):
+                patches.append(ProposedPatch.of(workload, *operations))
+        if patches and len(patches) == len(step.edits):
+            proposals.append(Proposal(step.text, patches=patches, is_test_only=True))
+    return proposals

@@ -101,6 +101,7 @@ class FixKind(StrEnum):
     REVERT = ("revert", 0.6, Risk.TRADE_OFF, "", Trait.UNDOES)
     SETTING = ("setting", 1.2, Risk.TRADE_OFF, "First find out why it is set.")
     EDIT = ("edit", 1.2, Risk.TRADE_OFF, "")
+    WORKAROUND = ("workaround", 5, Risk.TRADE_OFF, "")
     TYPO = ("typo", 0.8, Risk.TRADE_OFF, "The old value looks like a mistake.")
     UNCORDON = (
         "uncordon",

@@ -1,7 +1,6 @@
 """Detect why a pod's volume is not provisioned.
 
-The provisioner may have reported a failure in an Event. The CSI driver may publish too little capacity. Or a release
-may create the PVC too late, as when a Helm pre-install hook mounts a PVC of the chart itself.
+The provisioner may have reported a failure in an Event. Or the CSI driver may publish too little capacity.
 
 Each class words one cause. Each public function returns its cause for a pending pod, or None if it does not apply.
 """
@@ -10,22 +9,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder, Remark, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.products.deploy_tools import Phase
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.provisioning import volume_limit
-from kschedctl.workloads.release import ReleaseStep
+from kschedctl.workloads import WorkloadKey, workload_key
 
 
 class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
@@ -70,63 +69,17 @@ def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
     return ProvisioningFailed(owner=named(record.subject), claim=record.subject.name, message=record.message)
 
 
-class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
-    """A release is deadlocked: it creates the PVC `name` in a `step` that waits for the pod which mounts the PVC."""
-
-    code: str = "ReleaseOrder"
-    field: str = "metadata.annotations"
-    names_fault: bool = True
-    fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
-    name: str
-    step: ReleaseStep
-
-    def text(self) -> str:
-        """See `BlockCause.text`."""
-        tool = self.step.tool
-        when = f"only after this {tool.name} hook has finished"
-        if not tool.hooks:
-            when = f"in a {tool.name} Kustomization that waits for this pod"
-        elif tool.has_waves:
-            when = f"only after this pod, in {tool.name} sync wave {self.step.wave}"
-        return f"it needs {self.name}, which is created {when}"
-
-    def summary(self) -> str:
-        """See `BlockCause.summary`."""
-        return "the release creates a PVC only after the pod that needs it"
-
-    def hint(self) -> str:
-        """See `BlockCause.hint`."""
-        tool = self.step.tool
-        if not tool.hooks:
-            return f"Move {self.name} to this pod's Kustomization, or to one that it depends on"
-        if tool.has_waves:
-            return f"Give {self.name} this pod's hook phase, and the same or a lower {tool.weights[0]}"
-        hook_annotation = next(iter(tool.hooks))
-        hint = f"Make {self.name} an earlier hook, with the same {hook_annotation} and a lower {tool.weights[0]}"
-        if self.step.phase is Phase.MAIN:
-            hint += ", or run the hook after the install"
-        return hint
-
-
-def release_order(facts: PodFacts) -> ReleaseOrder | None:
-    """Return the cause if the pod lacks a PVC that its release applies only in a step that waits for the pod."""
-    if all(reason.cause.code != CauseCode.PVC_UNUSABLE for reason in facts.reasons):
-        return None
-    needed = {(reason.cause.kind, reason.cause.namespace, reason.cause.name) for reason in facts.reasons}
-    for step in facts.later_steps:
-        for obj in step.objects:
-            if (type(obj).__name__, obj.namespace, obj.name) in needed:
-                return ReleaseOrder(owner=named(obj), name=f"PVC {obj.name}", step=step)
-    return None
-
-
 class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
-    """A PVC requests more than `size`, the largest volume that its driver offers on the pod's nodes."""
+    """A PVC requests more than `size`, the largest volume that its driver offers on the pod's nodes.
+
+    `is_live` is set if the cluster has the PVC already, so that it cannot simply be edited.
+    """
 
     code: str = CauseCode.STORAGE_CAPACITY
     field: str = "spec.resources.requests.storage"
     claim: PersistentVolumeClaim
     size: str
+    is_live: bool = False
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -142,8 +95,24 @@ class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        name = claim_class_name(self.claim)
-        return f"Add storage capacity for StorageClass {name}, or recreate the PVC with at most {self.size}"
+        return f"{self._more_capacity}, or recreate the PVC with at most {self.size}"
+
+    @property
+    def _more_capacity(self) -> str:
+        return f"Add storage capacity for StorageClass {claim_class_name(self.claim)}"
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """See `BlockCause.proposals`."""
+        operation = add_op(self.size, *self.field.split("."))
+        smaller_claim = Proposal(
+            f"Request {self.size} in PVC {self.claim.name}, if its data fits in that",
+            patches=[ProposedPatch.of(workload_key(self.claim), operation)],
+            names_object=True,
+            other_advice=self._more_capacity,
+            is_workaround=True,
+            is_test_only=self.is_live,
+        )
+        return [smaller_claim]
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
@@ -234,7 +203,9 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
         (capacity for capacity in largest_first if _applies_to_any_node(capacity, nodes, all_node_labels)), None
     )
     if largest is not None and (limit := volume_limit(largest)):
-        return ClaimTooLarge(owner=named(claim), claim=claim, size=format_resource_amount("storage", limit))
+        size = format_resource_amount("storage", limit)
+        is_live = facts.loaded.find(PersistentVolumeClaim, claim.name, claim.namespace) is not None
+        return ClaimTooLarge(owner=named(claim), claim=claim, size=size, is_live=is_live)
     return NoCapacityPublished(
         owner=NamedObject(kind="CSIDriver", name=storage_class.provisioner),
         names_fault=not published,

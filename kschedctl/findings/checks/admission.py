@@ -18,14 +18,14 @@ from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if
+from kschedctl.findings.recreation import with_recreation
 from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
-from kschedctl.findings.wording import kubectl_on, option_reference, title_of
+from kschedctl.findings.wording import kubectl_on, title_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer_tokens
-from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
@@ -54,6 +54,8 @@ APPLY_CONFLICT = register(
     "Accept it if you deploy with `--force-conflicts`.",
     "the apply of {} conflicts with another field manager",
     "Give the field its live value in the manifest, or deploy with --force-conflicts",
+    alternative="Leave the field out. To overwrite it, deploy with --force-conflicts and use --allow-caveat "
+    "apply-conflict",
 )
 APPLY_MAY_FAIL = register(
     "apply-may-fail",
@@ -148,6 +150,7 @@ ADMISSION_POLICY = register(
     "what the input lacks, such as the user.",
     "an admission policy denies {}",
     "Change the object to meet the policy, or ask the policy's owner for an exemption",
+    alternative="Ask the policy's owner for an exemption",
     asks_for_edit=True,
 )
 ADMISSION_DENIED = register(
@@ -176,12 +179,6 @@ _ABOUT_MANIFESTS: Final = (APPLY_REJECTED.id, APPLY_MAY_FAIL.id)
 _ABOUT_ANY_REQUEST: Final = (ADMISSION_POLICY.id, ADMISSION_DENIED.id)
 """The rules that may refuse an object, its pods and their eviction in the same words."""
 _POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
-_DELETION_RISKS: Final = (
-    (("PersistentVolumeClaim", "PersistentVolume"), "can destroy the volume's data"),
-    (("StatefulSet",), "stops the pods (unless --cascade=orphan) and can delete PVCs under a retention policy"),
-    (_POD_KINDS - {"Pod"}, "stops the pods"),
-    (("Pod",), "stops the pod"),
-)
 
 
 class _Objection(NamedTuple):
@@ -298,7 +295,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
     refusal = Refusal(subjects, first.violations, first.part, first.is_sent)
     words = refusal.words()
-    step, commands = _step_at_culprit(violation) or (_next_step(objections, subjects, check, is_proven=is_proven), [])
+    step, commands = _step_at_culprit(violation) or (_next_step(objections, check, is_proven=is_proven), [])
     if check is PRIORITY_NEEDS_QUOTA:
         commands = list(words.commands)
     if violation.rule == ADMISSION_POLICY.id and violation.is_certain:
@@ -317,7 +314,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         proposals=_proposals(first, subjects),
     )
     if _are_immutable(objections):
-        finding = replace(finding, alternative=_recreation_step(objections, subjects))
+        finding = with_recreation(finding, subjects, [objection.violations for objection in objections])
     origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
 
@@ -330,12 +327,23 @@ def _proposals(objection: _Objection, subjects: Sequence[WorkloadKey]) -> Iterat
     if lacks_namespace and violation.culprit and not violation.closest_name:
         name = WorkloadKey(*violation.culprit).name
         yield Proposal(
-            f"Create Namespace {name} first, unless the name is misspelled",
+            f"Create Namespace {name}, unless the name is misspelled",
             _IF_TOOL_CREATES_NAMESPACE,
             new_objects=[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}],
         )
+    if violation.rule == SERVICE_ACCOUNT_MISSING.id and violation.is_certain and violation.culprit:
+        account = WorkloadKey(*violation.culprit)
+        if not _is_in_release(account, violation):
+            metadata = {"name": account.name, "namespace": account.namespace}
+            manifest = {"apiVersion": "v1", "kind": account.kind, "metadata": metadata}
+            yield Proposal(f"Create {account.in_words}", new_objects=[manifest], is_test_only=True)
     if not objection.part:  # Otherwise the paths are those of a pod or a PVC that the subject would create.
         yield from (edit.proposal(subjects) for edit in violation.edits)
+
+
+def _is_in_release(missing: WorkloadKey, violation: RuleViolation) -> bool:
+    """Return whether an object is missing because the release creates it too late, or deletes it."""
+    return violation.message != ABSENT.format(missing.in_words)
 
 
 def _are_immutable(objections: Sequence[_Objection]) -> bool:
@@ -347,14 +355,12 @@ def _subjects_with_pods(subjects: Sequence[WorkloadKey], stage: Stage | None) ->
     return [subject for subject in subjects if stage is not Stage.APPLY or subject.kind in _POD_KINDS]
 
 
-def _next_step(
-    objections: Sequence[_Objection], subjects: Sequence[WorkloadKey], check: CheckDefinition, *, is_proven: bool
-) -> str:
+def _next_step(objections: Sequence[_Objection], check: CheckDefinition, *, is_proven: bool) -> str:
     """Return the advice for a refusal, or an empty string if the check's own applies."""
     first = objections[0]
     hint = (AdmissionRejection(tuple(first.violations)).hint or "").removesuffix(".")
     if _are_immutable(objections):
-        return f"{hint or 'Undo that change'}. Or {lower_first(_recreation_step(objections, subjects))}"
+        return hint or "Undo that change"
     if next_step := first.violations[0].next_step:
         return next_step
     is_disruption = first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"
@@ -380,7 +386,7 @@ def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
     if check in (NAMESPACE_MISSING, SERVICE_ACCOUNT_MISSING):
         if not violation.is_certain:
             return f"Check that {culprit.kind} {culprit.name} exists", [kubectl_on("get", culprit)]
-        if check is SERVICE_ACCOUNT_MISSING and violation.message != ABSENT.format(culprit.in_words):
+        if check is SERVICE_ACCOUNT_MISSING and _is_in_release(culprit, violation):
             # The release has it, and Helm would refuse one that was created by hand.
             return f"Let the release create {culprit.in_words} in an earlier hook or sync wave, and keep it", []
         if check is NAMESPACE_MISSING and violation.closest_name:
@@ -404,15 +410,3 @@ def creation_step(missing: WorkloadKey) -> str:
     if missing.kind == "Namespace":
         return f"{step}. {_IF_TOOL_CREATES_NAMESPACE}"
     return step
-
-
-def _recreation_step(objections: Sequence[_Objection], keys: Sequence[WorkloadKey]) -> str:
-    """Return how to recreate the objects, through their deploy tool if that works for all of them."""
-    violations = (violation for objection in objections for violation in objection.violations)
-    tool_steps = {violation.next_step for violation in violations if violation.is_immutable}
-    if len(tool_steps) == 1 and all(tool_steps):
-        return tool_steps.pop()
-    flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
-    risks = (text for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys))
-    warning = next((f", which {risk}" for risk in risks), "")
-    return f"Delete the live object first{warning}. To simulate that, add {flags}"

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
-
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.findings.checks.admission import APPLY_REJECTED
@@ -28,6 +26,7 @@ from kschedctl.simulation.controllers.release import ReleaseController, waits_fo
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.job import IdleReason
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import pod_template, setting_of, user_facing_key
@@ -152,16 +151,17 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     """Report what keeps a step from ever ending, if no pending pod shows that failure."""
     for controller in _controllers(settled):
         if controller.stall and (reason := controller.blocker):
+            from kschedctl.simulation.controllers.release import PAUSED
+
             assert reason.blocker is not None
-            field = next((name for name in ("paused", "suspend") if name in controller.stall), "")
             assert reason.wording is not None
+            field = {PAUSED: "paused", IdleReason.SUSPENDED: "suspend"}.get(controller.stall, "")
             wait = f"it waits for that {reason.blocker.kind} to become healthy" if field else reason.wording.reason
-            verb = "Delete" if "failed" in controller.stall else "Resume"
-            step = f"{verb} {title_of(reason.blocker)}, or deploy it last"
-            proposals = [_resumption(reason.blocker, field)] if field else []
             if reason.blocker.kind == "PersistentVolumeClaim":
                 step, proposals = _move_claim_step(settled.cached(_release), reason.blocker)
-            finding = WAVE_DEADLOCK.finding(
+            else:
+                step, proposals = _idle_workload_step(settled.cached(_release), reason.blocker, field)
+            yield WAVE_DEADLOCK.finding(
                 f"{title_of(reason.blocker)} {controller.stall}",
                 [reason.blocker],
                 evidence=[f"The release never finishes, because {wait}."],
@@ -170,7 +170,20 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
                 settings=[setting_of(reason.blocker, "spec", field)] if field else (),
                 proposals=proposals,
             )
-            yield replace(finding, alternative="Deploy it last") if field else finding
+
+
+def _idle_workload_step(release: Release, workload: WorkloadKey, field: str) -> tuple[str, list[Proposal]]:
+    """Say how to get past a workload that `field` keeps idle, or else past a failed Job."""
+    advice = f"{'Resume' if field else 'Delete'} {title_of(workload)}"
+    proposals = [_resumption(workload, field)] if field else []
+    if release.tool.has_waves:
+        wave = max(step.wave for step in release.steps) + 1
+        patch = ProposedPatch.of(workload, add_op(str(wave), "metadata", "annotations", release.tool.weights[0]))
+        instruction = f"Deploy it last, in sync wave {wave}"
+        proposals.append(
+            Proposal(instruction, patches=[patch], names_object=True, other_advice=advice, is_workaround=True)
+        )
+    return advice, proposals
 
 
 def _resumption(workload: WorkloadKey, field: str) -> Proposal:

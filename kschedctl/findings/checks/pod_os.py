@@ -7,6 +7,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
@@ -20,7 +22,7 @@ from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
-from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
@@ -85,10 +87,10 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
             selector = f"{OS}: {os_name} in the pod template's nodeSelector"
             if any(node.metadata.labels.get(OS, os_name) == os_name for node in cluster.nodes.objects):
                 problem = f"its pods {'go' if is_proven else 'may go'} to nodes with another operating system"
-                step = f"Check that the pods fit on the {os_name} nodes, and set {selector}"
+                prerequisite = f"Make sure that the pods fit on the {os_name} nodes"
             else:
                 problem = "the cluster has no node with that operating system"
-                step = f"Add a {os_name} node, and set {selector}"
+                prerequisite = f"Add a {os_name} node"
             yield POD_OS_MISMATCH.finding(
                 f"{title_of(key)} needs {os_name}, but {problem}",
                 [key],
@@ -96,22 +98,23 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                     _ONLY_ON_LINUX.get(setting, f"The scheduler ignores {setting}."),
                     f"The kubelet rejects the pods with {reason} on {format_names(sorted(wrong_names), 2)}.",
                 ],
-                next_step=f"{step}. If {os_name} is wrong, correct {setting}",
+                next_step=f"{prerequisite}, and set {selector}. If {os_name} is wrong, correct {setting}",
                 weight=blocker_if(is_proven),
                 place=created.session.admission_inputs.release.locate_field(
                     key, (*template_path(key.kind), "spec", "nodeSelector")
                 ),
                 blocks=[key] if is_proven else (),
-                proposals=_os_selection(key, os_name, setting),
+                proposals=_os_selection(key, os_name, setting, prerequisite),
             )
 
 
-def _os_selection(key: WorkloadKey, os_name: str, setting: str) -> list[Proposal]:
+def _os_selection(key: WorkloadKey, os_name: str, setting: str, prerequisite: str) -> list[Proposal]:
     from kschedctl.whatif.template_proposals import template_proposals  # only a failure needs it
 
     instruction = f"Set the nodeSelector {OS}={os_name}"
     consequence = f"If {os_name} is wrong, correct {setting} instead."
-    return template_proposals(key, instruction, consequence, add_op(os_name, "spec", "nodeSelector", OS))
+    proposals = template_proposals(key, instruction, consequence, add_op(os_name, "spec", "nodeSelector", OS))
+    return [replace(proposal, prerequisite=prerequisite) for proposal in proposals]
 
 
 @runs_on(CreatedPods)
@@ -220,9 +223,12 @@ def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
             for record in pods
         ):
             text = f"node {node.name} is not ready, but has no taint that keeps new pods off it"
+            advice = f"Cordon node {node.name} until it is repaired"
+            cordon = ProposedPatch.of(("Node", "", node.name), add_op(True, "spec", "unschedulable"))
             yield RECORDED_START_FAILURE.finding(
                 text,
-                next_step=f"Cordon node {node.name} until it is repaired",
+                next_step=advice,
+                proposals=[Proposal(advice, patches=[cordon], names_object=True, other_advice="Repair that node")],
                 commands=[f"kubectl cordon {shlex.quote(node.name)}"],
             )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -10,6 +11,8 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
 from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, split_words, title_of
 from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.stages import Stage
@@ -191,7 +194,30 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
         f"if triggers fail, KEDA's fallback scales {targets_text}, which {outlooks[fallback_fits]}",
         [user_facing_key(workload) for workload, _ in fallback_counts],
         weight=unknown_if(fallback_fits is False),
+        proposals=_lower_fallback(simulator, fallback_counts) if simulator and not fallback_fits else (),
     )
+
+
+def _lower_fallback(simulator: Simulator, counts: Sequence[tuple[Workload, int]]) -> list[Proposal]:
+    """Propose the largest fallback that fits. Only the user can divide the capacity among several workloads."""
+    from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
+
+    (workload, fallback), *others = counts
+    bounds = replica_bounds_by_workload(simulator.api_state).get(workload_key(workload))
+    if others or bounds is None or fallback > _MAX_TRIAL_PODS or simulator.newly_unscheduled:
+        return []
+    current = replica_count(workload) or 0
+    higher_counts = range(current + 1, fallback)
+    fitting = current + bisect_left(
+        higher_counts, True, key=lambda count: not replicas_fit(simulator, [(workload, count)])
+    )
+    proposal = Proposal(
+        f"Lower fallback.replicas to {fitting}",
+        "That many replicas must then carry the load while the triggers fail.",
+        [ProposedPatch.of(workload_key(bounds.source), add_op(fitting, "spec", "fallback", "replicas"))],
+        other_advice=f"Add the nodes for {fallback} pods",
+    )
+    return [proposal] if fitting else []
 
 
 def replicas_fit(simulator: Simulator, counts: Sequence[tuple[Workload, int]]) -> bool:

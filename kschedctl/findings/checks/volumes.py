@@ -205,9 +205,10 @@ def _joining_proposals(created: CreatedPods, conflict: AttachConflict) -> list[P
     term = {"labelSelector": to_document(holder.spec.selector), "topologyKey": HOSTNAME}
     operation = add_op(term, "spec", "affinity", "podAffinity", "requiredDuringSchedulingIgnoredDuringExecution", "-")
     consequence = "Use a separate PVC only if it does not need this data."
-    return template_proposals(
-        key, f"Require the node of {holder_key.name} with a pod affinity", consequence, operation
-    )
+    instruction = f"Require the node of {holder_key.name} with a pod affinity"
+    prerequisite = f"Let the pod use node {conflict.holder_node}"
+    proposals = template_proposals(key, instruction, consequence, operation)
+    return [replace(proposal, prerequisite=prerequisite) for proposal in proposals]
 
 
 @runs_on(CreatedPods)

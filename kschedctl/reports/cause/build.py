@@ -13,6 +13,7 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import as_clause
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
+from kschedctl.workloads import WorkloadKey
 
 _CYCLE_STEPS: Final = {
     "PodAffinity": "Make the pod affinity of {} preferred, or start the other workload first",
@@ -51,7 +52,7 @@ def cause_of_reasons(reasons: Sequence[ReasonGroup]) -> RootCause | None:
 def blocked_report(entry: BlockedWorkload) -> Blocked:
     """Word an entry that `blocked_workloads` has returned."""
     cause = entry.cause
-    words = _cause_in_words(cause)
+    words = _cause_in_words(cause, entry.workload)
     text = words.text
     root = chain_report(entry.chain) if entry.chain else None
     if root and root.cause:
@@ -79,7 +80,7 @@ def _joined(reason: str, evidence: Sequence[str]) -> str:
     return "; ".join([reason, *map(as_clause, evidence)])
 
 
-def _cause_in_words(cause: BlockCause) -> BlockedCause:
+def _cause_in_words(cause: BlockCause, workload: WorkloadKey) -> BlockedCause:
     from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
 
     reason = cause.text()
@@ -95,6 +96,7 @@ def _cause_in_words(cause: BlockCause) -> BlockedCause:
         key=cause.key(),
         next_step=cause.advice(),
         commands=cause.advice_commands(),
+        proposals=list(cause.advice_proposals(workload)),
         alternative=cause.alternative(),
         next_step_tested=isinstance(cause, StageCause) and cause.tested_rollback is not None,
         next_step_stops_pods=cause.fix_order is FixOrder.SAFE_FIX_THEN_HINT,
@@ -110,7 +112,7 @@ def chain_report(chain: WaitChain) -> ChainRoot:
         workload=named(chain.root.workload),
         code=str(cause.precise_code),
         facts=cause_report(cause).lines(),
-        cause=_cause_in_words(cause),
+        cause=_cause_in_words(cause, chain.root.workload),
         stage=None if chain.root.stage is None else chain.root.stage.value,
         next_step=cause.advice(),
         links=[
@@ -120,6 +122,8 @@ def chain_report(chain: WaitChain) -> ChainRoot:
     )
     if not chain.is_cycle:
         return root
+    from kschedctl.causes.steps.candidate import as_proposals  # Only a failure needs this import.
+
     code = next(link.code for link in chain.links if link.workload == chain.root.workload)
     name = f"{chain.root.workload.namespace}/{chain.root.workload.name}"
     step = _CYCLE_STEPS.get(code, "Let {} start without the workload that it waits for").format(name)
@@ -135,6 +139,7 @@ def chain_report(chain: WaitChain) -> ChainRoot:
         evidence=["That is a cycle, so waiting does not help."],
         key=f"Cycle {chain.root.workload}",
         next_step=step,
+        proposals=as_proposals(cause.candidates(), chain.root.workload) if code == "PodAffinity" else [],
     )
     facts = ["it is in a cycle, so waiting does not help", root.facts[0]]
     return replace(root, code="Cycle", facts=facts, next_step=step, cause=cycle)

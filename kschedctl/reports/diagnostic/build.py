@@ -140,7 +140,7 @@ def _yes(
 def _untested_steps(caveat: Caveat, statement: Statement, answer: Answer) -> list[NextStep]:
     """Return the advice of the finding in the headline, unless a fix gives the same advice in its tested form."""
     if caveat.proposals and any(fix.follows_proposal for fix in answer.fixes):
-        return []
+        return [NextStep.untested(caveat.alternative)] if caveat.alternative else []
     return list(filter(None, [statement.located_step]))
 
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_location
-from kschedctl.reports.diagnostic.findings import finding_statement, untested_step
+from kschedctl.reports.diagnostic.findings import advised_step, finding_statement
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped, taking_turns
@@ -36,6 +36,7 @@ class StatedCause(Struct, frozen=True):
         needs_lead: Whether the statement is only a reason, which the command's own failure precedes in a headline.
         step_comes_first: Whether its advice precedes the fixes, which only work around it.
         step_outlasts_fix: Whether its advice is worth giving beside a fix that makes the question pass.
+        has_proposals: Whether its advice can be tested. Beside a fix, it then needs no untested form.
         asides: The evidence that the default view leaves out.
         alternative: The part of its advice that is still worth giving beside a fix that does the first part.
     """
@@ -45,6 +46,7 @@ class StatedCause(Struct, frozen=True):
     needs_lead: bool = False
     step_comes_first: bool = False
     step_outlasts_fix: bool = False
+    has_proposals: bool = False
     asides: Sequence[str] = ()
     alternative: str = ""
 
@@ -85,7 +87,8 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
             statement,
             needs_lead=True,
             step_comes_first=blocker.stage == "evict",
-            step_outlasts_fix=blocker.stage == "apply" and not blocker.proposals,
+            step_outlasts_fix=blocker.stage == "apply",
+            has_proposals=bool(blocker.proposals),
             asides=blocker.asides,
             alternative=blocker.alternative,
         )
@@ -153,7 +156,7 @@ def _of_workloads(
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
     finding = finding_statement(blocker, None) if blocker else None
-    step = untested_step(cause.next_step, cause.commands, answer.cluster)
+    step = advised_step(cause, answer.cluster)
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),
@@ -168,9 +171,10 @@ def _of_workloads(
         group,
         needs_lead=cause.names_workload and first.root is None,
         step_comes_first=cause.next_step_first,
-        step_outlasts_fix=first.stage == "apply" and not (blocker and blocker.proposals),
+        step_outlasts_fix=first.stage == "apply",
+        has_proposals=bool(cause.proposals),
         asides=cause.asides,
-        alternative=blocker.alternative if blocker else cause.alternative,
+        alternative=(blocker.alternative if blocker else "") or cause.alternative,
     )
 
 

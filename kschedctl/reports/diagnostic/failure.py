@@ -107,7 +107,7 @@ def _steps(
         return [*tested, *alternatives, *subject.steps]
     if cause.step_outlasts_fix:
         is_undone = any(has_trait(kind, Trait.UNDOES) for kind in fixes[0].kinds)
-        advice = alternatives if is_undone and alternatives else [own]
+        advice = alternatives if cause.has_proposals or (is_undone and alternatives) else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
     only_lowers_demands = all(fix.has_only(Trait.LOWERS_DEMANDS) for fix in fixes)
@@ -172,6 +172,8 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     """Return whether a fix leaves the cause in place: the setting at fault, or the workload that others wait for."""
     if "autoscale" in fix.kinds:
         return False
+    if fix.is_workaround:
+        return True
     if not cause.entries:
         return cause.step_comes_first and fix.kinds == ["new-node"]
     entry = cause.entries[0]
@@ -189,7 +191,8 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
 def _with_own_step(cause: StatedCause, first: StatedCause, fixes: Sequence[FixReport], answer: Answer) -> Statement:
     """Give a further cause its fix, unless the step for the first one removes it too."""
     statement = replace(cause.statement, evidence=[*change_sentences(cause.entries), *cause.statement.evidence])
-    if not (own_fixes := _fixes_for(cause, fixes)):
+    own_fixes = [fix for fix in _fixes_for(cause, fixes) if not fix.is_workaround]
+    if not own_fixes:
         return statement
     is_covered = own_fixes[:1] == _fixes_for(first, fixes)[:1]
     return replace(statement, step=None if is_covered else step_of_fix(own_fixes[0], answer.cluster))

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
+
 from kschedctl.findings.finding import Prominence
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import taking_turns
-from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
 
 
 def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Statement:
@@ -17,7 +19,7 @@ def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Stateme
     location = f"{source.file}:{source.line}" if source and source.file and source.line else ""
     if location and source and source.template:
         location += f", from {source.template}"
-    step = untested_step(caveat.next_step, caveat.commands, cluster)
+    step = advised_step(caveat, cluster)
     return Statement(
         caveat.reason or caveat.message,
         caveat.evidence,
@@ -25,6 +27,12 @@ def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Stateme
         location,
         asks_for_edit=caveat.asks_for_edit,
     )
+
+
+def advised_step(source: BlockedCause | Caveat, cluster: ClusterSummary | None) -> NextStep | None:
+    """Return the advice in words of a cause or a finding, if it has any."""
+    step = untested_step(source.next_step, source.commands, cluster)
+    return replace(step, failed_test=source.failed_test) if step else None
 
 
 def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSummary | None) -> NextStep | None:

@@ -39,11 +39,13 @@ class NextStep(Struct, frozen=True):
         actions: The actions, in order.
         proof: How far a simulation confirms them, such as `tested`. Empty if they cannot be simulated.
         limits: Whole sentences on what the test leaves open.
+        failed_test: The sentences before it that say how the obvious step has failed its test, if it has.
     """
 
     actions: Sequence[StepAction]
     proof: str = ""
     limits: Sequence[str] = ()
+    failed_test: str = ""
 
     @classmethod
     def untested(cls, instruction: str, *commands: str) -> NextStep:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, lower_first
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, Statement
@@ -59,6 +60,8 @@ def evidence_paragraphs(evidence: Sequence[str], warnings: Sequence[str]) -> lis
 
 def step_paragraphs(step: NextStep, label: str = "Next step") -> list[Paragraph]:
     """Return a step with its price, commands and edits. Several actions are numbered."""
+    if step.failed_test:
+        return [Paragraph(step.failed_test), *step_paragraphs(replace(step, failed_test=""), label)]
     lead = f"{label} ({step.proof}):" if step.proof else f"{label}:"
     if len(step.actions) == 1:
         (action,) = step.actions

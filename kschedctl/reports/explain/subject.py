@@ -139,11 +139,16 @@ def _answer_for_running_pods(answer: Answer) -> Answer:
 
 
 def _shown_fixes(report: Explanation) -> list[FixReport]:
+    return [*_searched_fixes(report), *(fix for fix in report.fixes if fix.is_workaround)]
+
+
+def _searched_fixes(report: Explanation) -> list[FixReport]:
+    for_question = [fix for fix in report.fixes_for_question if not fix.is_workaround]
     if report.searched == "fully":
-        return [*report.fixes_for_question, *report.fixes_for_workload]
-    if report.fixes_for_question:
-        return report.fixes_for_question
-    fixes = report.fixes_for_workload or report.fixes
+        return [*for_question, *report.fixes_for_workload]
+    if for_question:
+        return for_question
+    fixes = report.fixes_for_workload or [fix for fix in report.fixes if not fix.is_workaround]
     if report.needs_preemption:
         fixes = [
             fix.reworded(f"To avoid the eviction, {lower_first(fix.steps[0].text)}") if len(fix.steps) == 1 else fix

@@ -125,6 +125,11 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         """Whether it makes the change that a finding advises."""
         return FixKind.EDIT in self.kinds
 
+    @property
+    def is_workaround(self) -> bool:
+        """Whether it belongs after all other fixes and advice."""
+        return FixKind.WORKAROUND in self.kinds
+
     def has_only(self, trait: Trait) -> bool:
         """Return whether all its kinds have a trait."""
         return all(has_trait(kind, trait) for kind in self.kinds)

@@ -43,6 +43,9 @@ _APPLIED_IN_THEIR_STEP: Final = (
 """Other kinds are stored at once, so that changes can refer to them."""
 _TIMINGS: Final = {Phase.PRE: "before", Phase.MAIN: "alongside", Phase.POST: "after"}
 
+PAUSED: Final = "is paused"
+"""The `stall` of a Deployment. That of a Job is its `IdleReason`."""
+
 
 def install_release(
     api_state: ApiState,
@@ -242,7 +245,7 @@ class ReleaseController(Controller):
             workload = api_state.ownership.workload(key) if isinstance(obj, Job | Deployment) else None
             reason: str | None = idle_reason(workload) if isinstance(workload, Job) else None
             if isinstance(workload, Deployment) and workload.spec.paused and step.tool.has_waves:
-                reason = "is paused"
+                reason = PAUSED
             if reason not in (None, IdleReason.COMPLETE) and (is_hook(obj) or _holds_back(api_state, step, key)):
                 yield key, str(reason)
 

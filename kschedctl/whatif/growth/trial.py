@@ -79,10 +79,10 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
         text,
         settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
         next_step=advice,
-        proposals=(proposal,),
         wording=Wording(
             f"it needs {replicas} replicas, but {autoscaler.in_words} allows {workload.bounds.maximum}",
             advice=advice,
+            proposals=(proposal,),
             commands=(shlex.join(["kubectl", "patch", *target, "--type=merge", "-p", patch]),),
         ),
     )

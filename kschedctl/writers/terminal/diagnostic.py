@@ -79,7 +79,10 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
     if diagnostic.steps:
         first, *others = diagnostic.steps
         whole = paragraphs.step_paragraphs(first)
-        if _row_count(whole, width) > max_rows:
+        is_pasteable = any(
+            action.commands or any(map(paragraphs.edit_lines, action.edits)) for action in first.actions
+        )
+        if _row_count(whole, width) > max_rows and (is_pasteable or first.actions[1:]):
             yield from _outline(first, width, wide_command)
         else:
             alternatives = [step for step in others if len(step.actions) == 1]

@@ -136,4 +136,5 @@ def test_immutable_field_is_stated_once_and_undone_once(report_of):
     assert " ".join([shown.verdict.text, *shown.diagnostic.evidence]).count("field is immutable") == 1
     undo, alternative = shown.diagnostic.steps
     assert undo.proof == "tested"
-    assert alternative.actions[0].instruction.startswith("Delete the live object")
+    assert alternative.proof == "tested"
+    assert "kubectl delete deployment" in alternative.actions[0].commands[0]

@@ -1,0 +1,89 @@
+"""Finish the fixes of a gate by running its scenarios again: test their advice, and find what lets all pass."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.answers import CommandAnswer, for_all_failures
+from kschedctl.advice.fix import Fix
+from kschedctl.observer import Observer
+from kschedctl.operations.advice_results import AdviceResults
+from kschedctl.operations.advice_trials import AdviceTrials
+from kschedctl.operations.gate_scenario import ScenarioRun, report_of_runs
+from kschedctl.reports.compat_keys import with_further_fixes
+from kschedctl.reports.diagnostic.findings import ranked_doubts
+from kschedctl.reports.diagnostic.subject import Answer
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.whatif.changes.changes import Change
+
+Rerun = Callable[[Sequence[Change]], ScenarioRun]
+"""Runs one scenario again with the changes of a fix."""
+
+_MAX_FIXES_TRIED_ALONE: Final = 3
+
+
+def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun], observer: Observer) -> Gate:
+    """Return the report with its tested advice and its fixes. Each scenario has an entry in `runs` and `reruns`."""
+    if report.passed:
+        results = _results_for_doubt(report, runs, reruns)
+        return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], results.fixes)
+    runs = list(map(_with_tested_advice, runs, reruns))
+    fixes = [fix for run in runs for fix in run.fixes]
+    if fixes and runs[1:]:
+        observer.progress("Verifying the fix with all scenarios", 0, None)
+        fixes = _for_all_scenarios(fixes, reruns)
+    return report_of_runs(report.scheduler, runs, fixes)
+
+
+def _results_for_doubt(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun]) -> AdviceResults:
+    """Test the advice for the doubt in the headline. All scenarios must still pass with it."""
+
+    def ask_with(changes: Sequence[Change]) -> Answer:
+        return Answer.of(report_of_runs(report.scheduler, [rerun(changes) for rerun in reruns]))
+
+    doubt = next(iter(ranked_doubts(report.all_caveats())), None)
+    prepared = next((run.prepared for run in runs if doubt in run.report.caveats), None)
+    if prepared is None:
+        return AdviceResults()
+    return AdviceTrials(prepared.cluster, prepared.release, ask_with).run(Answer.of(report))
+
+
+def _with_tested_advice(run: ScenarioRun, rerun: Rerun) -> ScenarioRun:
+    """Test the advice of a scenario, if it fails."""
+    prepared = run.prepared
+    if prepared is None or run.report.passed:
+        return run
+    trials = AdviceTrials(prepared.cluster, prepared.release, lambda changes: _answer_of(rerun(changes).report))
+    results = trials.run(_answer_of(run.report))
+    fixes = [replace(fix, scenario=run.report.name) for fix in results.fixes]
+    return _revised(replace(run, report=with_further_fixes(run.report, fixes), fixes=[*run.fixes, *fixes]), results)
+
+
+def _answer_of(scenario: ScenarioResult) -> Answer:
+    return Answer(
+        simulated=scenario.simulated_answer(), blocked=scenario.causes, caveats=scenario.caveats, fixes=scenario.fixes
+    )
+
+
+def _revised(run: ScenarioRun, results: AdviceResults) -> ScenarioRun:
+    report = run.report
+    if report.simulation is None or not results.results:
+        return run
+    simulation = results.revised_report(report.simulation)
+    report = replace(report, simulation=simulation, causes=results.revised_entries(report.causes))
+    return replace(run, report=report, blocked=results.revised_entries(run.blocked))
+
+
+def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fix]:
+    """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
+    firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
+    is_promising = all(fix.is_complete for fix in firsts)
+
+    def ask(changes: Sequence[Change]) -> CommandAnswer:
+        return CommandAnswer(is_promising and all(rerun(changes).report.passed for rerun in reruns))
+
+    best = for_all_failures(firsts, ask, _MAX_FIXES_TRIED_ALONE)
+    return [best, *(fix for fix in fixes if fix.changes != best.changes)]
