@@ -34,6 +34,7 @@ from kschedctl.whatif.stalled_rollouts import ResumeRollouts
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import pod_template
 
 _ROLLOUT_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
 _SCALABLE: Final = (Deployment, StatefulSet, ReplicaSet, ReplicationController)
@@ -146,7 +147,8 @@ class AskedPods(Struct, frozen=True, dict=True):
             return QuestionFailures([self.simulation])
         caveats = [*self.cluster.summary.caveats, *self._checks_of_refused(result, inputs.release)]
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
-        return failures_of_checks(caveats, is_blocked=not (deletes_old_pods or all(self._fit_alone(inputs))))
+        fits_alone = deletes_old_pods or all(self._fit_alone(inputs))
+        return failures_of_checks(caveats, is_blocked=has_gated_manifest(inputs) or not fits_alone)
 
     def _checks_of_refused(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
         """Return the findings about the `refused` workloads, because only a check reproduces some refusals."""
@@ -187,3 +189,11 @@ class AskedPods(Struct, frozen=True, dict=True):
                     spec = replace(spec, manifests=[*others, listed_manifest])
                     result = simulate(inputs.session, replace(options, preemption=False), spec)
                     yield bool(result.rollouts) and result.succeeds
+
+
+def has_gated_manifest(inputs: TrialInputs) -> bool:
+    """Return whether a new pod has a scheduling gate. The command then says no, but a simulation removes the gate."""
+    manifests = inputs.spec.manifests
+    specs = [manifest.spec for manifest in manifests if isinstance(manifest, Pod)]
+    specs += (pod_template(manifest).spec for manifest in manifests if isinstance(manifest, WORKLOAD_TYPES))
+    return any(spec.scheduling_gates for spec in specs)

@@ -14,7 +14,7 @@ from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.operations import blocked
 from kschedctl.operations.advice_trials import AdviceTrials, has_untested_advice
-from kschedctl.operations.asked_pods import AskedPods
+from kschedctl.operations.asked_pods import AskedPods, has_gated_manifest
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.pod_selection import PodEvaluationRequest
@@ -43,9 +43,7 @@ def with_tested_advice(
     with candidate_errors():
         unchanged = _answer_with(asked, ())
         trials = AdviceTrials(cluster, asked.release, partial(_answer_with, asked))
-        # Unlike `explain`, a simulation assumes that a controller removes a scheduling gate.
-        is_gated = report.outcome == "Gated" and report.kueue is None
-        if _is_reproduced(answer, unchanged) and not is_gated:
+        if _is_reproduced(answer, unchanged):
             return trials.run(answer).added_to(report)
         if unchanged.simulated == "yes":  # A simulation can still show that the advice leads to a new problem.
             return trials.run(answer).only_failures().added_to(report)
@@ -73,7 +71,7 @@ def _answer_with(asked: AskedPods, changes: Sequence[Change]) -> Answer:
         blocked.named_by_findings(found, caveats, caveats), blocked.blocked_cluster(cluster, result, inputs.release)
     )
     return Answer(
-        simulated="no" if asked.simulation.problem(result) else "yes",
+        simulated="no" if asked.simulation.problem(result) or has_gated_manifest(inputs) else "yes",
         blocked=list(map(blocked_report, entries)),
         caveats=caveats,
     )

@@ -169,6 +169,5 @@ def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) ->
     fixes = fixes_for_all(request.loaded_cluster, [request], [key])
     # The trials reproduce the refusals of new pods, and look at the blockers that name this workload.
     blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.stage != "create")
-    is_gated = report.outcome == "Gated"  # The trials assume that a controller removes the gate.
-    answer = CommandAnswer(passes=not is_gated and all(str(key) in blocker.workloads for blocker in blockers))
+    answer = CommandAnswer(passes=all(str(key) in blocker.workloads for blocker in blockers))
     return [within(fix, answer) for fix in fixes]

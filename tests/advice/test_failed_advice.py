@@ -332,6 +332,8 @@ GATED = {"schedulingGates": [{"name": "example.com/wait"}]}
 LIVE_GATED = [A1, enforcing("baseline"), web(**GATED)]
 STILL_GATED = {
     "innocent change": Case("explain", LIVE_GATED, [web(cpu=600, **GATED)]),
+    "pod that is too large": Case("explain", LIVE_GATED, [web(cpu=9000, **GATED)]),
+    "invalid pod": Case("explain", [A1], [web(dnsPolicy="clusterfirst", **GATED)]),
     "refused pod": Case("explain", LIVE_GATED, [web(hostPID=True, **GATED)]),
     "refused manifest": Case("explain", [A1, s.job("task", succeeded=1)], [job(pod=spec(True, **GATED))]),
 }
