@@ -225,9 +225,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
         """Return the alternative changes that `hint` asks for, if they are known. `workload` is the blocked one."""
+        if not self.hint_names_candidates:
+            return ()
         from kschedctl.causes.steps.candidate import as_proposals  # Only a failure needs this import.
 
-        return as_proposals(self.candidates(), workload) if self.hint_names_candidates else ()
+        return as_proposals(self.candidates(), workload)
 
     def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
         """Return the cause, with other advice if the patch that it advises for a DaemonSet does not work.
@@ -286,7 +288,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def advice_proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
         """Return the changes with which to test `advice`."""
-        return () if self._restoration_advice() or last_remark_with_hint(self.remarks) else self.proposals(workload)
+        proposals = self.proposals(workload)
+        if proposals and (self._restoration_advice() or last_remark_with_hint(self.remarks)):
+            return ()
+        return proposals
 
     def _restoration_advice(self) -> RestorationAdvice | None:
         """Return how to restore a label or resource, if the cause is that the cluster has lost one."""

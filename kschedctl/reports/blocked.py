@@ -35,8 +35,8 @@ class DiagnosedReport(Report, frozen=True, kw_only=True):
     @property
     def has_proposals(self) -> bool:
         """Whether the advice of a finding or a cause can be tested."""
-        causes = (entry.leading_cause for entry in self.blocked_workloads)
-        return any(cause.proposals for cause in causes) or any(caveat.proposals for caveat in self.all_caveats())
+        causes = [entry.leading_cause for entry in self.blocked_workloads]
+        return any(map(attrgetter("proposals"), [*causes, *self.findings]))
 
 
 def named_workload(name: str) -> NamedObject:

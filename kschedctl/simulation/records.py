@@ -267,7 +267,7 @@ class Records:
         """Return why a bound pod does not run, or None if it does or may simply need more time."""
         status = pod.status
         containers = (*status.init_container_statuses, *status.container_statuses)
-        reasons = [container.waiting_reason for container in containers if container.waiting_reason]
+        reasons = [reason for container in containers if (reason := container.waiting_reason)]
         failed_reason = next((reason for reason in reasons if reason not in STARTING_REASONS), None)
         if failed_reason is None and status.phase != "Pending":
             return None
