@@ -10,6 +10,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.admission_policies import PolicySpec
+from kschedctl.objects.apps import StatefulSetSpec
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Service
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -23,11 +24,12 @@ _REDUCED_FIELDS: Final[Mapping[type, str]] = {
     PodSpec: "serviceAccountName volumes",
     Container: "volumeMounts",
     Service: "spec",
-    PersistentVolumeSpec: "azureFile csi hostPath local nfs",
+    PersistentVolumeSpec: "azureFile csi hostPath local nfs persistentVolumeReclaimPolicy",
+    StatefulSetSpec: "persistentVolumeClaimRetentionPolicy",
     StorageClass: "parameters",
     VolumeAttributesClass: "parameters",
 }
-"""The declared fields that a snapshot may hold only in part."""
+"""The declared fields that a snapshot may hold only in part, or lack if an earlier release took it."""
 _MAPS: Final = ("annotations", "hard", "labels", "limits", "matchLabels", "nodeSelector", "overhead", "requests")
 _STRING: Final = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\"""")
 _COMPUTED_FIELD: Final = re.compile(

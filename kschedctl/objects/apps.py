@@ -118,6 +118,13 @@ class StatefulSetUpdateStrategy(KubeObject, frozen=True):
     rolling_update: RollingUpdateStatefulSet | None = None
 
 
+class ClaimRetentionPolicy(KubeObject, frozen=True):
+    """Whether a StatefulSet deletes the PVCs of its replicas. An empty value means Retain."""
+
+    when_deleted: str = ""
+    when_scaled: str = ""
+
+
 class StatefulSetSpec(KubeObject, frozen=True):
     """`spec` of a StatefulSet."""
 
@@ -129,8 +136,9 @@ class StatefulSetSpec(KubeObject, frozen=True):
     ordinals: StatefulSetOrdinals | None = None
     template: PodTemplateSpec = PodTemplateSpec()
     volume_claim_templates: tuple[PersistentVolumeClaim, ...] = ()
+    persistent_volume_claim_retention_policy: ClaimRetentionPolicy | None = None
 
-    unread_fields = "minReadySeconds persistentVolumeClaimRetentionPolicy revisionHistoryLimit"
+    unread_fields = "minReadySeconds revisionHistoryLimit"
 
 
 class StatefulSetStatus(KubeObject, frozen=True):

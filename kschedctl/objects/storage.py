@@ -153,10 +153,10 @@ class PersistentVolumeSpec(KubeObject, frozen=True):
     rbd: Rbd | None = None
     vsphere_volume: VsphereVolume | None = None
     portworx_volume: PortworxVolume | None = None
+    persistent_volume_reclaim_policy: str = ""
 
     unread_fields = (
-        "cephfs fc flexVolume flocker glusterfs mountOptions persistentVolumeReclaimPolicy "
-        "photonPersistentDisk quobyte scaleIO storageos"
+        "cephfs fc flexVolume flocker glusterfs mountOptions photonPersistentDisk quobyte scaleIO storageos"
     )
 
 

@@ -79,7 +79,7 @@ def _without_later_entries(release: ReleaseNumber, api_struct: Struct) -> Struct
         case CronJobSpec(job_template=job) if release <= (0, 7, 0):
             template = replace(job.spec.template, kschedctl_references=(), kschedctl_security="")
             return replace(api_struct, job_template=replace(job, spec=replace(job.spec, template=template)))
-        case ScaledObjectSpec(scheduled_replicas=count) if release <= (0, 9, 0):
+        case ScaledObjectSpec(scheduled_replicas=count) if release < (0, 9, 0):
             return replace(api_struct, triggers=(KedaTrigger(KedaTriggerMetadata(count)),) if count else ())
         case PodStatus() if release < (0, 4, 0):
             return replace(

@@ -124,6 +124,7 @@ KEPT: Final = MappingProxyType(
         apps.DeploymentStrategy: ("type",),
         apps.RollingUpdateDeployment: ("max_unavailable", "max_surge"),
         apps.StatefulSetSpec: ("pod_management_policy",),
+        apps.ClaimRetentionPolicy: ("when_deleted", "when_scaled"),
         apps.StatefulSetUpdateStrategy: ("type",),
         apps.RollingUpdateStatefulSet: ("max_unavailable",),
         apps.DaemonSetUpdateStrategy: ("type",),
@@ -142,6 +143,7 @@ KEPT: Final = MappingProxyType(
         storage.PersistentVolumeClaimStatus: ("phase",),
         storage.PersistentVolumeSpec: (
             *("access_modes", "storage_class_name", "volume_mode", "volume_attributes_class_name"),
+            "persistent_volume_reclaim_policy",
         ),
         storage.PersistentVolumeStatus: ("phase",),
         storage.ObjectReference: ("kind",),
