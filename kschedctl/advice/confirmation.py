@@ -18,14 +18,15 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import CandidateFix, Fix, FixReach, Verification, placed_on
 from kschedctl.advice.harms import judged
+from kschedctl.advice.losses import losses_of
 from kschedctl.advice.question import FailedSimulation, PodToFix
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import change_step, in_workload_objects
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.simulation.apply import with_live_state
@@ -254,8 +255,7 @@ class Confirmation:
             note = "the StatefulSet must be recreated, and its replicas end up on different storage"
             first = replace(first, risk=Risk.DISRUPTIVE, consequence=note)
         elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
-            loss = StepLoss.JOB_PROGRESS if isinstance(self._workload, Job) else StepLoss.OUTAGE
-            first = replace(first, risk=Risk.DISRUPTIVE, consequence="All running pods stop at once.", loss=loss)
+            first = replace(first, risk=Risk.DISRUPTIVE)
         elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._has_stuck_rollout:
             first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
         return replace(fix, steps=(first, *others))
@@ -300,7 +300,6 @@ class Confirmation:
             f"Set maxSurge: 0 and maxUnavailable: {unavailable}",
             (without_surge(self.blocked.target.target, unavailable),),
             consequence="its only replica is down during rollouts" if replicas == 1 else note,
-            loss=StepLoss.OUTAGE if unavailable >= replicas else None,
         )
 
     def _with_enough_nodes(self, fix: CandidateFix, with_one_node: CandidateFix) -> CandidateFix:
@@ -354,7 +353,10 @@ class Confirmation:
         if step is None or result is None:
             return self._without_trial(fix)
         key = self.blocked.workload
-        with_harms = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
+        earlier = changes_of(self._earlier)
+        losses = losses_of([*earlier, *step.changes], self._definitions) - losses_of(earlier, self._definitions)
+        first = replace(fix.steps[0], losses=losses)
+        with_harms = judged(first, step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
         fix = replace(fix, steps=(with_harms, *fix.steps[1:]))
         own_pods = [pod for pod in result.tasks if pod.workload == key]
         if not own_pods:

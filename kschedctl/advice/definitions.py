@@ -25,6 +25,7 @@ from kschedctl.objects.json_patch import (
     value_at,
 )
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.loss import Loss
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -68,6 +69,11 @@ class Definitions(Struct, frozen=True, dict=True):
     """The base revision of the release, if there is one."""
     admission: FixAdmission | None = None
     """Checks the changes of a fix as the API server would. Without it, all changes count as admitted."""
+
+    @cached_property
+    def known_losses(self) -> dict[str, frozenset[Loss]]:
+        """The cache of `losses.losses_of`, since the search and the report ask about the same changes."""
+        return {}
 
     def refuses(self, changes: Sequence[Change]) -> bool:
         """Return whether the API server would refuse one of a fix's changes."""

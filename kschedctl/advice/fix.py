@@ -10,12 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Final, Literal
 
 from msgspec import Struct
 
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
 from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
+from kschedctl.objects.loss import LossKind
 from kschedctl.objects.phrases import lower_first
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -30,6 +31,14 @@ Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
 
 FixScope = Literal["question", "workload", "result"]
 """What a fix was sought for. `result` restates what a command has found itself, such as the nodes of a plan."""
+
+_HARM_BY_LOSS: Final = {
+    LossKind.SANDBOX: Harm.POLICY,
+    LossKind.POD: Harm.INTERRUPTION,
+    LossKind.JOB_PROGRESS: Harm.INTERRUPTION,
+    LossKind.OUTAGE: Harm.INTERRUPTION,
+}
+"""The other kinds of loss are about data."""
 
 
 class FixReach(IntEnum):
@@ -184,7 +193,10 @@ class Fix(Struct, frozen=True):
     @property
     def harms(self) -> list[Harm]:
         """The distinct side effects that simulations of the steps have shown."""
-        return sorted({harm for step in self.steps for harm in step.harms})
+        harms = {harm for step in self.steps for harm in step.harms}
+        return sorted(
+            harms.union(_HARM_BY_LOSS.get(loss.kind, Harm.DATA) for step in self.steps for loss in step.losses)
+        )
 
     @property
     def is_complete(self) -> bool:

@@ -53,10 +53,10 @@ class FixAdmission:
         state: ApiState | None = None,
         pod_templates: PodTemplates | None = None,
     ) -> None:
-        self._session = session
+        self.session = session
         self._release = release
         self._state = state
-        self._pod_templates = pod_templates
+        self.pod_templates = pod_templates
         self._inputs = (state and state.admission_inputs) or session.admission_inputs.with_release(release)
         self._answers: dict[str, type[AdmissionResponse]] = {}
 
@@ -77,7 +77,7 @@ class FixAdmission:
         """Make the changes in a new scratch copy, and return the worst answer. Rules the user accepts do not count."""
         scratch_state = ApiState([*targets, *self._objects_for(changes)])
         scratch_state.admission_inputs = self._inputs
-        scratch_state.configure(self._session)
+        scratch_state.configure(self.session)
         try:
             violations = self._cluster_violations(scratch_state, changes)
             violations += self._manifest_violations(scratch_state, changes)
@@ -133,7 +133,7 @@ class FixAdmission:
         """
         patched_release = self._release
         with _skip_if_inapplicable():
-            patched_release = with_patches(self._release, changes, self._pod_templates)
+            patched_release = with_patches(self._release, changes, self.pod_templates)
         deleted_keys = {reference_key(change.reference) for change in changes if isinstance(change, Delete)}
         if self._state:
             deleted_keys.update(key_of(obj) for obj in self._state.recreated)

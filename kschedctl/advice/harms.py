@@ -18,12 +18,13 @@ from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.advice.definitions import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
-from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk, StepLoss
+from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk
 from kschedctl.causes.steps.step import StepDescription
 from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.loss import Loss, LossKind
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import join_sentences
@@ -95,26 +96,30 @@ def judged(
         *_lost_replicas(targets, pods, before, trial),
         *_stranded_victims(step, helped, trial),
     ]
+    losses = set(step.losses)
     if dropped_classes := _dropped_runtime_classes(step, trial.api_state):
         harms.append((Harm.POLICY, ""))
         # A sandbox is worth more than the capacity that its overhead takes.
         saves_overhead = any(runtime_class.overhead for runtime_class in dropped_classes)
-        step = replace(step, loss=StepLoss.SANDBOX, risk=Risk.DISRUPTIVE if saves_overhead else step.risk)
+        losses.update(Loss(LossKind.SANDBOX, runtime_class.name) for runtime_class in dropped_classes)
+        step = replace(step, risk=Risk.DISRUPTIVE if saves_overhead else step.risk)
     # Returning a workload to the nodes or volumes that it had before is no harm.
     restores_earlier_value = any(field.source for field in step.evidence)
     if not restores_earlier_value:
         for key, pod in helped.items():
             new_pods = [task for task in trial.tasks if task.workload == key]
             harms += _placement_harms(pod, key, new_pods, trial)
-            harms += _data_harms(pod, new_pods, changes, trial)
+            harms += _new_storage(new_pods, changes, trial.api_state)
+            if abandoned := set(_abandoned_volumes(pod, new_pods, changes, trial)):
+                deleted = {loss.volume for loss in losses}
+                losses.update(Loss(LossKind.VOLUME, volume) for volume in abandoned - deleted)
+                harms.append((Harm.DATA, ""))
+                step = replace(step, risk=Risk.DISRUPTIVE)
     if not harms:
         return step
 
     consequence = join_sentences(*(clause for _, clause in harms), step.effect)
-    abandons_known_volume = any(harm is Harm.DATA and clause for harm, clause in harms)
-    if abandons_known_volume:
-        step = replace(step, risk=Risk.DISRUPTIVE, loss=step.loss if step.kind is FixKind.DATA_LOSS else StepLoss.DATA)
-    return replace(step, harms=frozenset(harm for harm, _ in harms), consequence=consequence)
+    return replace(step, harms=frozenset(harm for harm, _ in harms), losses=frozenset(losses), consequence=consequence)
 
 
 def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:
@@ -125,10 +130,14 @@ def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:
 def gives_way(steps: Iterable[StepDescription]) -> bool:
     """Return whether some steps must rank after harmless fixes, because one of them is harmful or a last resort.
 
-    Two things do not count. Reverting a mistake is right whatever its side effects. Changing a quota or a PDB
+    Two things do not count. Reverting a mistake is right unless it destroys data. Changing a quota or a PDB
     (`Harm.BUDGET`) is normal, because those are meant to be sized for their workloads.
     """
-    return any(step.is_last_resort or step.harms - {Harm.BUDGET} for step in steps if step.kind is not FixKind.REVERT)
+    return any(
+        any(loss.destroys_data for loss in step.losses)
+        or (step.kind is not FixKind.REVERT and (step.is_last_resort or step.harms - {Harm.BUDGET}))
+        for step in steps
+    )
 
 
 def _target(change: Change) -> WorkloadKey | None:
@@ -201,13 +210,23 @@ def _lost_replicas(
                 yield Harm.REPLICAS, ""
 
 
-def _data_harms(
+def _added_kinds(changes: Sequence[Change]) -> set[str]:
+    return {change.manifest["kind"] for change in changes if isinstance(change, AddObject)}
+
+
+def _new_storage(new_pods: Sequence[TrackedPod], changes: Sequence[Change], state: Store) -> _Harms:
+    """Yield a harm if pods with PVCs get a new PV or PVC, which is empty."""
+    adds_storage = _added_kinds(changes) & {"PersistentVolume", "PersistentVolumeClaim"}
+    if adds_storage and any(any(_existing_pvcs(task.pod, state)) for task in new_pods):
+        yield Harm.DATA, ""
+
+
+def _abandoned_volumes(
     pod: Pod, new_pods: Sequence[TrackedPod], changes: Sequence[Change], trial: SimulationResult
-) -> _Harms:
-    """Yield a harm for each PV of the blocked `pod` that its `new_pods` no longer use, and one for any new storage."""
+) -> Iterator[str]:
+    """Yield each PV of the blocked `pod` that its `new_pods` no longer use."""
     state = trial.api_state
-    added_objects = [_target(change) for change in changes if isinstance(change, AddObject)]
-    added_kinds = {key.kind for key in added_objects if key}
+    added_kinds = _added_kinds(changes)
     targets = set(map(_target, changes))
     new_claims = [claim for task in new_pods for claim in _existing_pvcs(task.pod, state)]
     volumes_in_use = {claim.spec.volume_name for claim in new_claims}
@@ -225,9 +244,7 @@ def _data_harms(
             else:
                 continue  # The step does not choose this unbound PVC's volume, and so is not to blame for a loss.
             if old_volumes and not use.ephemeral and volumes_in_use.isdisjoint(old_volumes):
-                yield Harm.DATA, f"it no longer has the data in PV {old_volumes[0]}"
-    if new_claims and added_kinds & {"PersistentVolume", "PersistentVolumeClaim"}:
-        yield Harm.DATA, ""
+                yield old_volumes[0]
 
 
 def _volumes_reserved_for(claim_key: tuple[str, str], store: Store) -> list[str]:

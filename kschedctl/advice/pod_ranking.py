@@ -16,8 +16,9 @@ from kschedctl.advice.harms import gives_way
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import highest_risk
+from kschedctl.objects.loss import LossKind
 
 _COST_PER_PREEMPTED_POD: Final = 0.5
 
@@ -91,7 +92,7 @@ def _with_nodes_before_outages(fixes: list[CandidateFix]) -> list[CandidateFix]:
 
 
 def _causes_outage(fix: CandidateFix) -> bool:
-    return any(step.loss is StepLoss.OUTAGE for step in fix.steps)
+    return any(step.loses(LossKind.OUTAGE) for step in fix.steps)
 
 
 def _supersedes(better_fix: CandidateFix, fix: CandidateFix, limits: SearchLimits) -> bool:

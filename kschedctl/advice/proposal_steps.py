@@ -6,29 +6,24 @@ For example, a patch of a live StatefulSet's template also needs its pending pod
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Any
 
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.harms import harms_of_loosening
 from kschedctl.advice.workload_changes import deletion_clause, object_changes, with_unstarted_pods_deleted
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, StepLoss
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
-from kschedctl.objects.apps import Deployment, Job, StatefulSet
+from kschedctl.objects.apps import Job
 from kschedctl.objects.json_patch import Operation, fitted_patch, value_at
-from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.object_changes import AddObject
-from kschedctl.workloads import WorkloadKey, replica_count
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
-from kschedctl.workloads.job import IdleReason, idle_reason
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
-
-_FINISHED: Final = (IdleReason.COMPLETE, IdleReason.FAILED)
 
 
 def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Steps = ()) -> ChangeStep | None:
@@ -63,13 +58,11 @@ def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Step
     if any(patch.object.kind == "NodePool" for patch in proposal.patches):
         changes.append(CountNewNodes())  # Only new nodes can show the effect.
     restart = "The rollout restarts its pods." if restarted else ""
-    has_outage = any(map(_is_down_during_rollout, restarted))
     return ChangeStep(
         FixKind.WORKAROUND if proposal.is_workaround else FixKind.EDIT,
         proposal.instruction,
         changes=tuple(changes),
         consequence=join_sentences(proposal.consequence, restart, deletion_clause(changes)),
-        loss=StepLoss.OUTAGE if has_outage else _loss_by_deleting(deleted, definitions),
         harms=harms_of_loosening(live_kinds),
         places=() if proposal.names_object else tuple(places),
     )
@@ -79,21 +72,3 @@ def _finds_fields(operations: Iterable[Operation], document: Any) -> bool:
     """Return whether each value to replace exists. The path of a validation error may be that of a parent, or none."""
     old_values = (value_at(document, operation["path"]) for operation in operations if operation["op"] == "replace")
     return all(isinstance(value, str | int | float) for value in old_values)
-
-
-def _loss_by_deleting(keys: Iterable[WorkloadKey], definitions: Definitions) -> StepLoss | None:
-    """Return what deleting some workloads gives up. The input may lack their pods, so only Jobs count as finished."""
-    workloads = [definitions.live_object(Reference(*key)) for key in keys]
-    if not all(isinstance(workload, Job) for workload in workloads):
-        return StepLoss.OUTAGE
-    is_unfinished = any(isinstance(job, Job) and idle_reason(job) not in _FINISHED for job in workloads)
-    return StepLoss.JOB_PROGRESS if is_unfinished else None
-
-
-def _is_down_during_rollout(workload: TopLevel) -> bool:
-    """Return whether a workload may stop its last pod before a new one runs."""
-    if isinstance(workload, Deployment):
-        replicas = replica_count(workload) or 1
-        _, max_unavailable = resolve_fenceposts(workload, replicas)
-        return not is_rolling_update(workload) or max_unavailable >= replicas
-    return isinstance(workload, StatefulSet) and replica_count(workload) == 1

@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.losses import losses_of
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
@@ -21,8 +22,8 @@ from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
-from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op
@@ -239,7 +240,10 @@ def deadlock_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
     The search tries these before new nodes, because such nodes would only be needed during rollouts.
     """
-    return (steps for steps in surge_steps(trials, failures) if not steps[0].loss)
+    earlier = changes_of(failures.steps)
+    for steps in surge_steps(trials, failures):
+        if losses_of([*earlier, *changes_of(steps)], failures.definitions) <= losses_of(earlier, failures.definitions):
+            yield steps
 
 
 def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -266,7 +270,6 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names([key.in_words for key in keys], 2)}",
                 changes=tuple(JsonPatch(patch.target.path, patch.operations) for patch in patches),
                 consequence=single_replicas and f"{replica_text} is down during rollouts",
-                loss=StepLoss.OUTAGE if single_replicas else None,
                 workloads=frozenset(keys),
             ),
         )

@@ -44,9 +44,10 @@ from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials
 from kschedctl.advice.workload_steps import preemptor_steps, workload_repairs, workload_steps
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.costs import fix_cost
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import SuspectField
+from kschedctl.objects.loss import LossKind
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
@@ -232,7 +233,7 @@ class FixSearch:
         fixes = _without_duplicates([*best_fixes, *reverts], confirmation)
         if fixes and fixes[0].risk is Risk.DISRUPTIVE:
             # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
-            fixes = [fix for fix in fixes if fix.steps[0].loss is not StepLoss.SANDBOX]
+            fixes = [fix for fix in fixes if not fix.steps[0].loses(LossKind.SANDBOX)]
 
         # The correction of a mistake stays first, even if an autoscaler could make up for the mistake.
         corrections = []

@@ -14,7 +14,7 @@ from kschedctl.advice.workload_changes import patch_changes, pod_deletions
 from kschedctl.causes.chain.links import outdated_replicas
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import add_op, remove_op
@@ -44,7 +44,6 @@ def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
             "Set the strategy to Recreate",
             changes=tuple(JsonPatch(Reference(*key).path, (operation,)) for key in keys),
             consequence="in every rollout, the old pod stops and releases the volume before the new one starts",
-            loss=StepLoss.OUTAGE,
             workloads=frozenset(keys),
             places=tuple(map(str, keys)),
         )

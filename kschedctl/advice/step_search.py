@@ -19,10 +19,11 @@ from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps, refused_workloads
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.harms import gives_way, judged
+from kschedctl.advice.losses import losses_of
 from kschedctl.advice.question import FailedSimulation, Failures
 from kschedctl.advice.trials import RUNS_FOR_ORDERS, Trials
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import Steps, highest_risk
+from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
 
 _MAX_ROUNDS: Final = 12
 
@@ -179,8 +180,18 @@ def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, a
     objects_before = trials.result(question, before.steps).api_state
     result_after = trials.result(question, after.steps)
     first_pod_by_workload = {pod.workload: pod.pod for pod in reversed(before.pods)}
+    victims = {victim.victim for victim in result_after.evictions} - {
+        victim.victim for victim in objects_before.evictions
+    }
+    definitions = trials.question.definitions
+    changes = changes_of(after.steps[: -len(new_steps)])
+    known_losses = losses_of(changes, definitions)
     rated_steps = []
     for step in new_steps:
+        changes += step.changes
+        losses = losses_of(changes, definitions, sorted(victims)) - known_losses
+        known_losses |= losses
+        step = replace(step, losses=step.losses | losses)
         if step.harms or step.is_assumed:
             rated_steps.append(step)
         else:

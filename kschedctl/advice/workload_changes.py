@@ -29,7 +29,7 @@ from kschedctl.causes.steps.edits import (
     PodPatch,
     Reference,
 )
-from kschedctl.causes.steps.kinds import FixKind, StepLoss
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, StepDescription
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
@@ -98,7 +98,7 @@ def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions
         subject=f"{workload_name} {fix.steps[0].kind}",
         risk=fix.risk,
         consequence=join_sentences(*_consequences(fix, target, changes)),
-        loss=_worst_loss(fix),
+        losses=frozenset(loss for step in fix.steps for loss in step.losses),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
         substeps=tuple(StepDescription(**step.description_fields()) for step in fix.steps),
         harms=frozenset(harm for step in fix.steps for harm in step.harms),
@@ -110,16 +110,6 @@ def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions
             change for change in changes if change in manual or change_target(change) in manual_targets
         ),
     )
-
-
-def _worst_loss(fix: CandidateFix) -> StepLoss | None:
-    """Return the worst loss among the steps of a candidate and the pods that it evicts."""
-    losses = {step.loss for step in fix.steps}
-    evicts = not {FixKind.MOVE, FixKind.EVICT}.isdisjoint(fix.kinds)
-    if evicts and not all(pod.is_recreated for pod in fix.verification.evicted_pods):
-        losses.add(StepLoss.POD)
-    worst_first = (StepLoss.DATA, StepLoss.SANDBOX, StepLoss.POD, StepLoss.JOB_PROGRESS, StepLoss.OUTAGE)
-    return next((loss for loss in worst_first if loss in losses), None)
 
 
 def _all_changes(

@@ -7,6 +7,7 @@ What the pod's own namespace proves comes before that rule; see `recorded_eviden
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
@@ -39,6 +40,8 @@ from kschedctl.scheduler.framework.recorded_message import parse_message
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
 from kschedctl.sources.evidence import bounded
+from kschedctl.whatif.changes.losses import with_price_of_restart
+from kschedctl.whatif.changes.object_changes import StrategicPatch
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
 _ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
@@ -258,12 +261,13 @@ def _with_rollout_advice(wording: Wording, pod: Pod, node_count: int, records: R
     if len(old_nodes) < node_count:
         return wording
     patch = '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'
-    return Wording(
+    advised = Wording(
         wording.reason,
         (f"its own old pods run on {plural(len(old_nodes), 'node')}, and the rollout keeps them until it is ready",),
         "Let the rollout remove an old pod first, if one replica may be down",
         (kubectl_command("patch", "deployment", owner.name, "-n", owner.namespace, "-p", patch),),
     )
+    return with_price_of_restart(advised, records.store, owner, StrategicPatch(str(owner), json.loads(patch)))
 
 
 def _with_cluster_response(wording: Wording, pod: Pod, records: Records) -> Wording:

@@ -15,6 +15,7 @@ from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.losses import with_price_of_restart
 
 
 def with_taint_policy(wording: Wording, pod: Pod, store: Store) -> Wording:
@@ -30,8 +31,11 @@ def with_taint_policy(wording: Wording, pod: Pod, store: Store) -> Wording:
     min_domains = max(constraint.min_domains or 1 for constraint in constraints)
     if min_domains > 1:
         advice += f". Because of minDomains, this helps only if at least {min_domains} remain"
+    if store.workload_of(pod).kind == "StatefulSet":  # It may wait for the pending pod before it replaces that pod.
+        advice += f". Then delete pod {pod.name}"
     advice += f". Otherwise, {wording.advice[0].lower()}{wording.advice[1:]}"
-    return Wording(wording.reason, (*wording.evidence, fact), advice, _patch_commands(pod, store))
+    advised = Wording(wording.reason, (*wording.evidence, fact), advice, _patch_commands(pod, store))
+    return with_price_of_restart(advised, store, store.workload_of(pod))
 
 
 def _constraints_that_ignore_taints(spec: PodSpec) -> dict[int, TopologySpreadConstraint]:
@@ -57,7 +61,4 @@ def _patch_commands(pod: Pod, store: Store) -> tuple[str, ...]:
         return ()
     patch = json.dumps(operations, separators=(",", ":"))
     command = kubectl_command("patch", owner.kind.lower(), owner.name, "-n", pod.namespace, "--type=json", "-p", patch)
-    if isinstance(workload, StatefulSet):
-        # A StatefulSet may wait for the pending pod to be ready before it replaces that pod.
-        return command, kubectl_command("delete", "pod", pod.name, namespace=pod.namespace)
     return (command,)

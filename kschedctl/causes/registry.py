@@ -97,6 +97,7 @@ use `inherited.py` and `volumes/claim_trace.py`.
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     claims.with_lost_location,
     claims.with_unknown_host,
+    unusable_claims.with_claim_holders,
     node_selection.with_open_zones,
     cordons.with_cordon_purpose,
 ]

@@ -23,7 +23,7 @@ from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import plural
@@ -81,10 +81,6 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         deletion = f"Delete pod {self.pod.namespace}/{self.pod.name}"
         return f"{deletion} after applying the template" if self.is_outdated else deletion
-
-    def hint_commands(self) -> list[str]:
-        """See `BlockCause.hint_commands`."""
-        return [kubectl_command("delete", "pod", self.pod.name, namespace=self.pod.namespace)]
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
@@ -289,7 +285,6 @@ def _strategy_remark(old: OldPods, workload: Workload | None, *, is_simulated: b
         f"Set maxSurge: 0 and maxUnavailable: {len(old.pods)}",
         (without_surge(Reference(*old.workload), len(old.pods)),),
         consequence=f"{plural(len(old.pods), 'pod')} fewer during rollouts",
-        loss=StepLoss.OUTAGE if old.replicas is not None and old.replicas <= len(old.pods) else None,
         fits_on=old.node,
     )
     return Remark("Strategy", text, candidates=(step,))

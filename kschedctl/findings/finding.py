@@ -39,6 +39,8 @@ class Prominence(Enum):
     """A note that bears on how to apply a fix. It is shown after a no, which hides other notes."""
     REQUESTED = auto()
     """A note that answers an option, such as `--since`. It precedes other notes, and is shown after a no too."""
+    ALWAYS = auto()
+    """A note about a loss that the user must know of before acting. Every view has it below the headline."""
 
 
 def unknown_if(affects_verdict: bool) -> Weight:

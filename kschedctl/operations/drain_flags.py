@@ -9,7 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.objects.loss import Loss, LossKind, worst_first
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, PassingDrain
+from kschedctl.simulation.losses import lost_claims, lost_work
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -36,10 +39,22 @@ def with_passing_flags(
                 words.append(f"--grace-period={result.drain_options.grace_period}")
             added_flags = [_FLAG_BY_OPTION[option] for option in lacking]
             passing = PassingDrain(
-                added_flags=added_flags, command=shlex.join(words), leaves_pods_pending=trial.verdict == "no"
+                added_flags=added_flags,
+                command=shlex.join(words),
+                leaves_pods_pending=trial.verdict == "no",
+                losses=_losses(result, trial),
             )
             return replace(report, passes_with=passing)
     return report
+
+
+def _losses(result: DrainSimulation, trial: Drain) -> list[Loss]:
+    """Return what the drain loses once it passes. Only the `trial` shows which pods stop at the same time."""
+    state = result.api_state
+    outages = (Loss(LossKind.OUTAGE, short_name(outage.workload)) for outage in trial.outages)
+    return worst_first(
+        {*lost_claims(state, result.leaving_pods), *lost_work(state.loaded, result.leaving_pods), *outages}
+    )
 
 
 def _is_drained(trial: Drain, added_options: list[str]) -> bool:

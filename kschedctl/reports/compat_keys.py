@@ -25,6 +25,7 @@ from kschedctl.causes.steps.edits import (
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.loss import loss_sentences
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.reports.suggest.build import fix_report
@@ -122,7 +123,9 @@ def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
         changes=_change_reports(candidates, fix.target, fix.definitions),
         commands=report.steps[0].commands,
         risk=report.risk,
-        consequence=join_sentences(_with_option(step.effect, report), ONE_POD_NOTE if is_for_one_pod else ""),
+        consequence=join_sentences(
+            *loss_sentences(report.losses), _with_option(step.effect, report), ONE_POD_NOTE if is_for_one_pod else ""
+        ),
         remaining=None if is_for_one_pod else result.unscheduled_replicas,
         one_pod_only=is_for_one_pod,
         change_in=step.change_in,

@@ -47,6 +47,7 @@ from kschedctl.workloads.names import with_unused_name
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+from kschedctl.workloads.workload import key_of
 
 if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
@@ -150,6 +151,9 @@ class ApiState(Store):
         removed_pods: Pods that were scaled down or deleted with their workload.
         failed_pods: The pods that were on a node when it failed.
         lost_pods: Evicted pods that have no controller to replace them.
+        stopped_pods: The pods that were evicted or deleted, apart from those that are stuck terminating.
+        deleted_objects: The last versions of the other deleted objects, even if they were created again.
+        replaced_by_release: The keys among those that the deploy tool deletes in order to create them again.
         notes: Remarks for the report.
         documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
         load_factors: By how much `Grow` changes have multiplied the load of autoscaled workloads.
@@ -248,6 +252,9 @@ class ApiState(Store):
         self.removed_pods: list[tuple[Pod, WorkloadKey]] = []
         self.failed_pods: list[Pod] = []
         self.lost_pods: list[Pod] = []
+        self.stopped_pods: dict[Key, Pod] = {}
+        self.deleted_objects: dict[WorkloadKey, TopLevel] = {}
+        self.replaced_by_release: set[WorkloadKey] = set()
         self.notes: list[str] = []
         self.objections: list[AdmissionResponse] = []
         self.maybe_changed_workloads: list[WorkloadKey] = []
@@ -301,6 +308,7 @@ class ApiState(Store):
 
     def drop(self, obj: TopLevel) -> None:
         """Delete an object as it is. Use `evict_pod` or `delete_pod` for a pod."""
+        self.deleted_objects[key_of(obj)] = obj
         self._write_and_notify(type(obj), object_key(obj), None)
 
     def _write_and_notify(self, kind: type[TopLevel], object_ref: Key, new_object: TopLevel | None) -> None:
@@ -461,6 +469,8 @@ class ApiState(Store):
             grace_period: Overrides the pod's grace period, in seconds.
         """
         key = pod_key(pod)
+        if shutdown is not ShutdownMode.STUCK and key not in self.stopped_pods:
+            self.stopped_pods[key] = pod
         deletion = self._deletions.get(key)
         if deletion is None:
             deletion = Deletion(pod, None if key in self.outdated_pods else origin, self.tracked_by_key.get(key))

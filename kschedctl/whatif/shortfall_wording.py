@@ -37,7 +37,7 @@ def terminating_wording(pod: Pod, *, is_node_down: bool) -> Wording:
             # While the node may still run the pod, its replacement would share its volume.
             f"Restore node {node}. Only once it is certainly shut down and another node can take the pod, "
             "release its pods with the taint node.kubernetes.io/out-of-service",
-            (join(["kubectl", "taint", "node", node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"]),),
+            (describe_command("Node", "", node),),
         )
     return Wording(
         f"pod {pod.name} is stuck terminating, although its grace period is over",

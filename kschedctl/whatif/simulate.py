@@ -14,6 +14,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
@@ -195,6 +196,11 @@ class SimulationResult:
     def not_created(self) -> list[TrackedPod]:
         """The pods that a quota or another pod keeps from being created."""
         return [tracked_pod for tracked_pod in self.unscheduled if tracked_pod.not_created]
+
+    @property
+    def leaving_pods(self) -> list[Pod]:
+        """The pods that the question is meant to stop, even if something holds them up."""
+        return []
 
     @property
     def affected_workloads(self) -> list[WorkloadKey]:

@@ -9,7 +9,6 @@ why that DaemonSet does not work.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -96,13 +95,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        if self.fault.repair is None:
-            return list(self.fault.commands)
-        agent = self.fault.agent
-        patch = json.dumps([self.fault.repair], separators=(",", ":"))
-        return [
-            kubectl_command("patch", "daemonset", agent.name, "--type=json", "-p", patch, namespace=agent.namespace)
-        ]
+        return list(self.fault.commands)
 
     def without_failed_repair(self, repair_fails: Callable[[WorkloadKey, Operation], bool]) -> BlockCause:
         """See `BlockCause.without_failed_repair`."""

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.naming import kubectl_command, listed, title
+from kschedctl.causes.naming import listed, title
 from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
@@ -87,14 +87,6 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
             "That stops its "
             f"pods and frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource}"
         )
-
-    def hint_commands(self) -> list[str]:
-        """See `BlockCause.hint_commands`."""
-        kind, namespace, name = self.rival
-        if self.is_certain:
-            return [kubectl_command("delete", kind.lower(), name, namespace=namespace)]
-        suspend = kubectl_command("patch", "job", name, "-p", '{"spec":{"suspend":true}}', namespace=namespace)
-        return [suspend] if kind == "Job" else []
 
 
 def job_deadlock(facts: PodFacts) -> JobDeadlock | None:

@@ -23,7 +23,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
 from kschedctl.causes.inherited import InheritedField, inherited_field, overhead_source, written_spec
 from kschedctl.causes.last_resorts import LARGER_NODES, REQUEST_BELOW_LIMIT, SMALLER_REQUEST
-from kschedctl.causes.naming import kubectl_command, listed, title
+from kschedctl.causes.naming import listed, title
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
 from kschedctl.objects.json_patch import pointer, split_pointer
@@ -154,7 +154,6 @@ def _limit_range_origin(
     need = "they need" if is_plural else "it needs"
     pod_exists = bool(pod.metadata.creation_timestamp)
     setting = f"{default_field}.{resource} of {title(limit_range)}"
-    commands: tuple[str, ...] = ()
     if default == request:
         demand = f"LimitRange {limit_range.name} sets its request to"
         remark = f"{subject} {verb} no request, so the LimitRange's {default_field}.{resource} of {default} applies"
@@ -164,11 +163,10 @@ def _limit_range_origin(
     elif default < request and pod_exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
         demand = "an earlier LimitRange default set its request to"
         remark = f"the pod keeps that request, although {setting} is now {default}"
-        commands = (kubectl_command("delete", "pod", pod.name, namespace=pod.namespace),)
         hint = "Delete the pending pods, so that their replacements get the current default"
     else:
         return
-    origin = Origin(remarks=(Remark("DefaultRequest", remark),), hint=hint, demand=demand, commands=commands)
+    origin = Origin(remarks=(Remark("DefaultRequest", remark),), hint=hint, demand=demand)
     yield origin.set_by(inherited.source)
 
 

@@ -34,6 +34,7 @@ from kschedctl.simulation.quota import multiply
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
+from kschedctl.whatif.changes.losses import with_price_of_restart
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.deployment import resolve_fenceposts
 from kschedctl.workloads.readiness import is_ready
@@ -120,6 +121,8 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         own_limit = explicit_limit_advice(workload, demand, cluster.session)
         if own_limit and cluster.result:  # The simulated template may not be the one in the cluster.
             own_limit = replace(own_limit, commands=())
+        elif own_limit:
+            own_limit = with_price_of_restart(own_limit, store, entry.workload)
         totals = self._totals_at_peak(demand, cluster.session) if demand.old_pods else self.totals
         return replace(self, totals=totals, own_limit=own_limit)
 

@@ -37,16 +37,8 @@ class Harm(StrEnum):
     """A quota or a PDB allows more."""
     REPLICAS = "replicas"
     """Another workload runs fewer pods."""
-
-
-class StepLoss(StrEnum):
-    """What a step gives up. The value completes "At the cost of ...", which a report puts before the instruction."""
-
-    OUTAGE = "an outage"
-    DATA = "the volume's data"
-    JOB_PROGRESS = "the Job's progress"
-    POD = "a pod that nothing recreates"
-    SANDBOX = "any sandbox that the RuntimeClass provides"
+    INTERRUPTION = "interruption"
+    """A workload has no ready pod for a while, or a Job or a bare pod loses its work."""
 
 
 class Trait(Flag):
@@ -231,7 +223,7 @@ class FixKind(StrEnum):
     EVICT = ("evict", 6, Risk.DISRUPTIVE, "", Trait.CAPACITY | Trait.DISPLACES)
     NEW_CLAIM = ("new-claim", 7, Risk.DISRUPTIVE, "The pod starts without its data.")
     DEVICE_DROP = ("device-drop", 8, Risk.DISRUPTIVE, "")
-    DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "Its data is lost.")
+    DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "")
 
 
 RESERVED_NODES: Final = "It moves onto nodes that are reserved for other workloads."

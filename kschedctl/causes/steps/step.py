@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
-from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, StepLoss, Trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
+from kschedctl.objects.loss import Loss, LossKind
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -32,7 +33,7 @@ class StepDescription(Struct, frozen=True, kw_only=True):
             sums up all new nodes in one instruction.
         risk: The risk, if it differs from the kind's.
         consequence: What to expect, if it differs from the kind's consequence.
-        loss: The data or service that the step gives up, unless `text` says so. Reports state the loss first.
+        losses: What its changes give up, as `advice.losses` finds it. Reports state that first.
         harms: The side effects that a simulation of the step has shown.
         is_assumed: Whether that simulation takes something for granted that the input puts in doubt.
         is_last_resort: Whether the step should be offered only if nothing safer works.
@@ -46,7 +47,7 @@ class StepDescription(Struct, frozen=True, kw_only=True):
     text: str = ""
     risk: Risk | None = None
     consequence: str = ""
-    loss: StepLoss | None = None
+    losses: frozenset[Loss] = frozenset()
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
     is_last_resort: bool = False
@@ -64,6 +65,10 @@ class StepDescription(Struct, frozen=True, kw_only=True):
     def needs_person(self) -> bool:
         """Whether the user must carry out the step without a command."""
         return self.is_manual or Trait.MANUAL in self.kind.traits
+
+    def loses(self, kind: LossKind) -> bool:
+        """Return whether it is known to have a loss of some kind."""
+        return any(loss.kind is kind for loss in self.losses)
 
     def description_fields(self) -> dict[str, Any]:
         """Return the fields that steps and candidates share, as keyword arguments for building one from the other."""
@@ -117,6 +122,6 @@ def highest_risk(steps: Iterable[StepDescription]) -> Risk:
     risks = []
     for step in steps:
         risks.append(step.risk or step.kind.risk)
-        if step.harms:
+        if step.harms or step.losses:
             risks.append(Risk.TRADE_OFF)
     return max(risks)

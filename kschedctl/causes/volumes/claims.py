@@ -87,7 +87,7 @@ def _with_affinity_repair_hint(origin: Origin, volume: PersistentVolume) -> Orig
     file = f"pv-{volume.name}.yaml"
     hint = (
         f"If a node has the disk of PV {volume.name}, retain and export the PV as below, put that node's "
-        f"{HOSTNAME} in its nodeAffinity, and run kubectl replace --force -f {file}. If the disk is gone, "
+        f"{HOSTNAME} in its nodeAffinity, and recreate the PV from {file}. If the disk is gone, "
         "create a new PV"
     )
     export = kubectl_command("get", "pv", volume.name, "-o", "yaml")

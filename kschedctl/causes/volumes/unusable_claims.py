@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import Remark, named
-from kschedctl.causes.facts import Origin
+from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
 from kschedctl.causes.volumes.static_binding import (
@@ -22,10 +22,13 @@ from kschedctl.causes.volumes.static_binding import (
     unbound_claim_origin,
 )
 from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.losses import claim_holders
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -72,6 +75,19 @@ def _terminating_claim_origin(claim: PersistentVolumeClaim) -> Iterator[Origin]:
         hint=keep_data_hint if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
         commands=(retain_command(claim.spec.volume_name),) if claim.spec.volume_name else (),
     )
+
+
+def with_claim_holders(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Name the pods that keep a terminating PVC, since waiting for its deletion does not help while they run."""
+    cause = attempt.main.cause
+    claim = attempt.cluster.objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
+    if cause.code != CauseCode.PVC_UNUSABLE or claim is None or not claim.metadata.deletion_timestamp:
+        return origin
+    holders = claim_holders(claim, ApiState.of_cache(attempt.cluster).pods_in(claim.namespace))
+    if names := sorted(pod.name for pod in holders):
+        remark = Remark("ClaimHolders", f"the PVC stays terminating while it is in use by {format_names(names, 2)}")
+        return replace(origin, remarks=(remark, *origin.remarks))
+    return origin
 
 
 def _unbound_claim_origins(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.causes.steps.kinds import FixKind, Risk, StepLoss
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.volumes.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.causes.volumes.pvc_helpers import (
     create_storage_class_step,
@@ -161,7 +161,6 @@ def delete_conflicting_claim(
             (ObjectReplacement(replacement_claim),),
             explicit_changes=(delete_claim(claim),),
             consequence=f"{reason}. To keep its data, rename the pod or the volume instead.",
-            loss=StepLoss.DATA,
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
         )

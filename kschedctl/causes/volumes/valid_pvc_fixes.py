@@ -15,7 +15,7 @@ from kschedctl.causes.near_misses import closest_value
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
-from kschedctl.causes.steps.kinds import FixKind, StepLoss
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,
@@ -98,7 +98,7 @@ def _replace_bound_claim(
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield CandidateStep(FixKind.NEW_CLAIM, fix_text, edits, loss=StepLoss.DATA)
+            yield CandidateStep(FixKind.NEW_CLAIM, fix_text, edits)
     elif not _is_used_by_other_pods(context, claim_use):
         step = delete_claim_and_data(context, claim)
         own_class = catalog.classes.get(claim_class_name(claim))
@@ -132,7 +132,6 @@ def _with_delayed_binding(step: CandidateStep, storage_class: StorageClass) -> C
     return replace(
         step,
         text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {lower_first(step.text)}",
-        loss=StepLoss.DATA,
         edits=(ObjectPatch(target, operations), *step.edits),
         explicit_changes=(JsonPatch(target.path, operations), *step.explicit_changes),
     )
@@ -168,10 +167,9 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
     )
     return CandidateStep(
         FixKind.DATA_LOSS,
-        f"Delete PVC {claim.name} and its data",
+        f"Delete PVC {claim.name}",
         (ObjectReplacement(recreated_claim),),
         explicit_changes=(delete_claim(claim), Delete(pod.path)),
-        consequence=f"The replica starts empty, and PV {claim.spec.volume_name} is deleted "
-        f"unless its reclaim policy is Retain.",
+        consequence="The replica starts empty.",
         dedup_key=f"claim {claim.name}",
     )

@@ -395,7 +395,8 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
             holders = _live_holders(settled, release, hook, earlier_hooks) if exists else []
             holders += _hooks_outliving(hook, hooks, release)
             if holders:
-                yield _undeletable_claim(key, holders[0], manifests)
+                users = [obj for obj in (*release.resources, *holders) if _mounts(obj, key)]
+                yield _undeletable_claim(key, holders[0], manifests, holds_data=any(map(_runs_for_good, users)))
 
 
 def _hook_exists(settled: SettledCluster, release: Release, hook: TopLevel, earlier_hooks: Sequence[TopLevel]) -> bool:
@@ -429,15 +430,27 @@ def _hooks_outliving(claim: PersistentVolumeClaim, hooks: Sequence[TopLevel], re
     return [hook for hook in hooks if _uses(hook, claim) and not release.has_option(hook, Option.DELETE_SUCCEEDED)]
 
 
-def _undeletable_claim(key: WorkloadKey, holder: TopLevel, manifests: ManifestSet) -> Finding:
+def _runs_for_good(user: TopLevel) -> bool:
+    """Return whether the user of a PVC is part of the application, and not a run of a hook."""
+    owner = user.metadata.controller
+    return owner.kind != "Job" if owner else not isinstance(user, Job | Pod)
+
+
+def _undeletable_claim(key: WorkloadKey, holder: TopLevel, manifests: ManifestSet, *, holds_data: bool) -> Finding:
     # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
     specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
+    next_step = "Give the hooks that use it the delete policy hook-succeeded, and delete their old runs"
+    if holds_data:
+        next_step = (
+            "Limit the PVC's helm.sh/hook annotation to pre-install, so that an upgrade leaves the PVC alone. "
+            "Installing again would still delete it"
+        )
     return WAVE_DEADLOCK.finding(
-        f"Helm waits until the hook {title_of(key)} is deleted, but {title_of(workload_key(holder))} still uses it",
+        f"Helm deletes the hook {title_of(key)}, but {title_of(workload_key(holder))} still uses it",
         [key],
         weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
         place=manifests.locate_field(key),
-        next_step="Give the hooks that use it the delete policy hook-succeeded, and delete their old runs",
+        next_step=next_step,
     )
 
 

@@ -168,10 +168,6 @@ def _bypass_step(node: str) -> str:
     return f"Accept an outage and drain with --disable-eviction. The pods return after you uncordon {node}"
 
 
-def _bypass_command(node: str) -> str:
-    return shlex.join(["kubectl", "drain", node, "--ignore-daemonsets", "--disable-eviction"])
-
-
 def _budgets_on_only_node(rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:
     """Return the finding for PDBs whose operator has no other node to move anything to."""
     return replace(PDB_LIFTED, next_step=_bypass_step(node), alternative=_bypass_step(node)).finding(
@@ -181,7 +177,6 @@ def _budgets_on_only_node(rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node:
             f"{_budget_names(pdbs)} {agreeing(pdbs, 'allows', 'allow')} no eviction.",
             f"{rule.operator} {rule.action} only if {rule.condition}.",
         ],
-        commands=[_bypass_command(node)],
     )
 
 
@@ -203,7 +198,6 @@ def _kept_budgets(api_state: ApiState, rule: LiftedBudget, pdbs: Sequence[Worklo
         pdbs,
         evidence=evidence,
         next_step=_bypass_step(node),
-        commands=[_bypass_command(node)],
     )
 
 

@@ -9,14 +9,16 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op, to_document
+from kschedctl.objects.loss import loss_clauses, safeguard, worst_first
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
@@ -91,6 +93,31 @@ PVC_NOT_PROVISIONED = register(
     "{} would get no volume",
     "Provide a PV that matches the PVC, or give the PVC another StorageClass",
 )
+
+VOLUME_DELETED = register(
+    "volume-deleted",
+    Stage.APPLY,
+    Weight.NOTE,
+    "The change or the drain deletes a bound PVC: directly, or through a retention policy, a pending deletion, an "
+    "owner or a hook. Every report shows it.",
+    prominence=Prominence.ALWAYS,
+)
+
+
+@runs_on(SettledCluster)
+def deleted_volumes(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the PVCs that go. A blocked drain counts as finished, since the user is about to unblock it."""
+    from kschedctl.simulation.losses import lost_claims  # only a simulation needs it
+
+    result = settled.result
+    if losses := worst_first(lost_claims(result.api_state, result.leaving_pods)):
+        clauses = list(loss_clauses(losses))
+        yield VOLUME_DELETED.finding(
+            clauses[0],
+            [WorkloadKey("PersistentVolumeClaim", *loss.name.split("/", 1)) for loss in losses],
+            evidence=map(as_sentence, clauses[1:]),
+            next_step=safeguard(losses),
+        )
 
 
 @runs_on(CreatedPods)

@@ -24,12 +24,12 @@ from kschedctl.reports.explain.present_model import RestartProof, UnevenPods
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.losses import losses_of_restart
 from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, uneven_distribution
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.manifest_set import ManifestSet
 
 _ORDERS: Final = 5
@@ -47,8 +47,8 @@ def with_tested_step(
     workload = store.ownership.workload(key)
     if not isinstance(workload, Deployment | StatefulSet) or len(bound_pods(store, key)) > _MAX_PODS:
         return uneven
-    if isinstance(workload, Deployment) and not is_rolling_update(workload):
-        return uneven  # a better spread is not worth an outage
+    if losses_of_restart(store, key):
+        return uneven  # a better spread is not worth an outage or a volume
     definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
     restart = StrategicPatch(str(key), _RESTART)
     if cause.code in _CAUSES_IN_THE_PAST and (proof := _trial(cluster, key, distribution, restart)):

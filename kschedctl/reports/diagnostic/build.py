@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, join_sentences
 from kschedctl.reports.diagnostic.findings import (
     allow_flags,
     finding_statement,
@@ -30,6 +30,8 @@ def with_diagnostic(
     doubts = ranked_doubts(answer.caveats)
     unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat.is_open)]
+    losses = [note for note in notes if note.prominence is Prominence.ALWAYS]
+    notes = [note for note in notes if note not in losses]
     is_void = any(doubt.voids_pass for doubt in doubts) and not subject.allows_for_missing_pods
     if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
         headline, diagnostic = _no(subject, answer, doubts, notes)
@@ -39,7 +41,14 @@ def with_diagnostic(
         headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
     else:
         headline, diagnostic = _yes(subject, answer, doubts, notes)
-    warnings = [*diagnostic.warnings, *subject.warnings]
+    if answer.lists_all_fixes:
+        diagnostic = diagnostic.with_all_commands()
+    # A loss is never left to a count, or to the list of notes, which a no hides.
+    warnings = [join_sentences(loss.message, loss.next_step) for loss in losses]
+    warnings += (*diagnostic.warnings, *subject.warnings)
+    if losses and headline.tone is Tone.YES:
+        short_text = f"{headline.short_text or headline.text}, but {losses[0].message}"
+        headline = replace(headline, short_text=short_text, is_qualified=True)
     if subject.uncounted_nodes and not diagnostic.awaits_nodes:
         warnings.append(f"The pending pods fit once {subject.uncounted_nodes}.")
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):

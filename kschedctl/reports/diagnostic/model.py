@@ -40,12 +40,16 @@ class NextStep(Struct, frozen=True):
         proof: How far a simulation confirms them, such as `tested`. Empty if they cannot be simulated.
         limits: Whole sentences on what the test leaves open.
         failed_test: The sentences before it that say how the obvious step has failed its test, if it has.
+        is_disruptive: Whether it has a loss, or empties a node.
+        is_withheld: Whether only `--suggest` and `-o wide` print its commands and edits.
     """
 
     actions: Sequence[StepAction]
     proof: str = ""
     limits: Sequence[str] = ()
     failed_test: str = ""
+    is_disruptive: bool = False
+    is_withheld: bool = False
 
     @classmethod
     def untested(cls, instruction: str, *commands: str) -> NextStep:
@@ -113,3 +117,14 @@ class Diagnostic(Struct, frozen=True):
     details: Sequence[tuple[str, str]] = ()
     lists_all_steps: bool = False
     awaits_nodes: bool = False
+
+    def with_all_commands(self) -> Diagnostic:
+        """Return the diagnostic for a user who has asked to see the withheld commands too."""
+        return replace(
+            self,
+            steps=[replace(step, is_withheld=False) for step in self.steps],
+            other_causes=[
+                replace(cause, step=cause.step and replace(cause.step, is_withheld=False))
+                for cause in self.other_causes
+            ],
+        )

@@ -62,6 +62,9 @@ def step_paragraphs(step: NextStep, label: str = "Next step") -> list[Paragraph]
     """Return a step with its price, commands and edits. Several actions are numbered."""
     if step.failed_test:
         return [Paragraph(step.failed_test), *step_paragraphs(replace(step, failed_test=""), label)]
+    if step.is_withheld and any(action.commands or action.edits for action in step.actions):
+        actions = [replace(action, commands=(), edits=()) for action in step.actions]
+        step = replace(step, actions=actions, limits=[*step.limits, "To print the change, add -o wide."])
     lead = f"{label} ({step.proof}):" if step.proof else f"{label}:"
     if len(step.actions) == 1:
         (action,) = step.actions

@@ -107,8 +107,8 @@ class Answer(Struct, frozen=True, kw_only=True):
 
     @property
     def shown_fixes(self) -> list[FixReport]:
-        """The fixes to offer as next steps."""
-        return [fix for fix in self.fixes if self.lists_all_fixes or fix.risk != "disruptive"]
+        """The fixes to offer as next steps. One that destroys data is shown for its warning, without its commands."""
+        return [fix for fix in self.fixes if self.lists_all_fixes or fix.risk != "disruptive" or fix.destroys_data]
 
     @classmethod
     def of(cls, report: Any, fixes: Sequence[FixReport] | None = None) -> Answer:

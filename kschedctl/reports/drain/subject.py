@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.loss import at_the_cost_of, loss_sentences
+from kschedctl.objects.phrases import lower_first, nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.drain import sentences
-from kschedctl.reports.drain.model import Drain, HeldByBudget
+from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
 from kschedctl.reports.drain.stored import drain_entries
-from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.plan.warnings import preemption_warnings
@@ -26,12 +25,6 @@ from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
 from kschedctl.reports.upgrade.subject import with_upgrade_subject
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-
-_FLAG_CONDITIONS: Final = {
-    "--delete-emptydir-data": "the emptyDir data may be lost",
-    "--force": "the pods without a controller may be lost",
-    "--disable-eviction": "you accept an outage",
-}
 
 
 def drain_answer(report: Drain) -> Answer:
@@ -154,16 +147,7 @@ def _loss_warnings(report: Drain) -> Iterator[str]:
 def _steps(report: Drain) -> Iterator[NextStep]:
     """Yield the advice that is about the drain and not about a workload."""
     if passing := report.passes_with:
-        flags = " ".join(passing.added_flags)
-        instruction = f"Drain with {flags}"
-        if conditions := [_FLAG_CONDITIONS[flag] for flag in passing.added_flags if flag in _FLAG_CONDITIONS]:
-            instruction = f"If {' and '.join(conditions)}, drain with {flags}"
-        command = with_context(passing.command, report.cluster)
-        price = []
-        if "--disable-eviction" in passing.added_flags:
-            price.append(f"The pods return after you uncordon {report.nodes[0]}.")
-        proof = "tested to empty the node" if passing.leaves_pods_pending else "tested"
-        yield NextStep([StepAction(instruction, price, [command])], proof)
+        yield _passing_step(passing, report.nodes)
     if report.waits_for_removal and not report.blocked:
         yield NextStep.untested("Delete the drained nodes once they are empty, or uncordon them if they stay")
         is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
@@ -175,6 +159,24 @@ def _steps(report: Drain) -> Iterator[NextStep]:
     if report.deadlocks and any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending):
         yield NextStep.untested("Try one node at a time, with --replace --max-surge 0 --max-unavailable 1")
     yield from _nodes_to_keep(report)
+
+
+def _passing_step(passing: PassingDrain, nodes: Sequence[str]) -> NextStep:
+    """Offer the drain with further flags. The note on deleted volumes has already named the PVCs."""
+    flags = passing.added_flags
+    instruction = f"Drain with {' '.join(flags)}"
+    if "--delete-emptydir-data" in flags:
+        instruction = f"If the emptyDir data may be lost, {lower_first(instruction)}"
+    other_losses = [loss for loss in passing.losses if not loss.volume]
+    price = loss_sentences(other_losses)
+    if "--disable-eviction" in flags and other_losses == passing.losses:
+        price.append(f"The pods return after you uncordon {nodes[0]}.")
+    return NextStep(
+        [StepAction(at_the_cost_of(passing.losses, instruction), price, [passing.command])],
+        "tested to empty the node" if passing.leaves_pods_pending else "tested",
+        is_disruptive=True,
+        is_withheld=any(loss.destroys_data for loss in passing.losses),
+    )
 
 
 def _nodes_to_keep(report: Drain) -> Iterator[NextStep]:

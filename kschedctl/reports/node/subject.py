@@ -10,10 +10,11 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
-from kschedctl.reports.diagnostic.model import Diagnostic, Statement
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
@@ -25,7 +26,15 @@ from kschedctl.reports.node.model import NodeExplanation
 
 def node_answer(report: NodeExplanation) -> Answer:
     """Return the causes and fixes of a stuck drain. Otherwise, `node_subject` chooses the next step."""
-    return drain_answer(report.drain) if report.has_stuck_drain else Answer.of(report, fixes=[])
+    if report.has_stuck_drain:
+        return drain_answer(report.drain)
+    answer = Answer.of(report, fixes=[])
+    losses = (
+        replace(caveat, message=f"in a drain, {caveat.message}")
+        for caveat in report.drain.cluster.caveats
+        if caveat.prominence is Prominence.ALWAYS and caveat not in answer.caveats
+    )
+    return replace(answer, caveats=[*answer.caveats, *losses])
 
 
 def node_subject(report: NodeExplanation) -> ScreenSubject:
@@ -142,10 +151,15 @@ def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> Scre
         result=headline,
         evidence=evidence,
         warnings=[*drained.warnings, *subject.warnings],
-        steps=diagnostic.steps,
-        failures=diagnostic.other_causes,
+        steps=list(map(_sparing_node, diagnostic.steps)),
+        failures=[replace(cause, step=cause.step and _sparing_node(cause.step)) for cause in diagnostic.other_causes],
         is_qualified=True,
     )
+
+
+def _sparing_node(step: NextStep) -> NextStep:
+    """Withhold the commands of a disruptive step, since no one has asked to drain this node."""
+    return replace(step, is_withheld=step.is_disruptive)
 
 
 def _with_keeping_setting(
@@ -160,7 +174,7 @@ def _with_keeping_setting(
         subject,
         result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(blocking_reason)}",
         evidence=[*_further_blockers(report, others), *_taint_evidence(report), *_drain_evidence(report)],
-        steps=[step] if step else [],
+        steps=[replace(step, is_withheld=True)] if step else [],  # it lets the autoscaler remove the node
         is_qualified=True,
     )
 

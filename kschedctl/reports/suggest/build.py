@@ -12,6 +12,7 @@ from kschedctl.advice.change_commands import commands_of_change, commands_of_ste
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix, FixScope, joined_instructions
 from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.advice.losses import with_losses
 from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
@@ -21,6 +22,7 @@ from kschedctl.causes.steps.step import ChangeStep, highest_risk
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.loss import Loss, at_the_cost_of, loss_sentences, worst_first
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, join_sentences, lower_first
@@ -48,7 +50,8 @@ _MAX_SHARED_SETTINGS: Final = 6
 
 
 def fix_report(fix: Fix) -> FixReport:
-    """Report a fix."""
+    """Report a fix. Every fix passes through here, so none is shown without its losses."""
+    fix = with_losses(fix)
     steps: list[RemedyChange] = []
     changes: list[FixChange] = []
     corrections: list[Correction] = []
@@ -123,7 +126,7 @@ def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
             changes=tuple(merged_changes([*first.changes, *step.changes])),
             risk=highest_risk([first, step]),
             consequence=first.effect if step.effect in first.effect else join_sentences(first.effect, step.effect),
-            loss=first.loss or step.loss,
+            losses=first.losses | step.losses,
         )
         earlier_instructions += f", {lower_first(step.text)}"
     return joined
@@ -218,13 +221,16 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
 
 def _with_places(steps: Sequence[ChangeStep]) -> str:
     places = sorted({without_kind(place) for step in steps for place in step.places})
-    text = _instruction(steps[0])
+    text = _instruction(steps)
     return f"{text} in {format_names(places, 3)}" if places else text
 
 
-def _instruction(step: ChangeStep) -> str:
-    """Put a loss first, so that no one acts on the instruction without having read it."""
-    return f"At the cost of {step.loss}, {lower_first(step.text)}" if step.loss else step.text
+def _instruction(steps: Sequence[ChangeStep]) -> str:
+    return at_the_cost_of(_losses(steps), steps[0].text)
+
+
+def _losses(steps: Sequence[ChangeStep]) -> list[Loss]:
+    return worst_first({loss for step in steps for loss in step.losses})
 
 
 def _step_report(
@@ -238,16 +244,18 @@ def _step_report(
     cluster_commands = _commands(first, [change for change in changes if change.file is None])
     return RemedyChange(
         kind=first.kind.value,
-        text=_instruction(first) if scope == "workload" else _with_places(steps),
+        text=_instruction(steps) if scope == "workload" else _with_places(steps),
         subject="" if steps[1:] else first.subject,
         risk=str(highest_risk(steps)),
         consequence=join_sentences(
+            *loss_sentences(_losses(steps)),
             first.effect,
             _recreation_sentence(first, definitions),
             _source_sentence(steps, definitions, bool(cluster_commands)),
         ),
         commands=_commands(first, changes),
         edits=edits,
+        losses=_losses(steps),
         further_commands=cluster_commands if edits else [],
     )
 
@@ -336,10 +344,11 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         riskiest = max(steps, key=lambda step: highest_risk([step]))
         yield RemedyChange(
             kind="new-node",
-            text=", and ".join(phrases),
+            text=at_the_cost_of(_losses(steps), ", and ".join(phrases)),
             subject="",
             risk=str(highest_risk(steps)),
-            consequence=riskiest.effect,
+            consequence=join_sentences(*loss_sentences(_losses(steps)), riskiest.effect),
+            losses=_losses(steps),
             commands=[],
             nodes=[
                 RemedyNodes(name, zone, count)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import FixScope, Proof
 from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
+from kschedctl.objects.loss import Loss
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
@@ -66,6 +67,7 @@ class RemedyChange(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[RemedyNodes], doc("The nodes that it adds.")] = []
     edits: Annotated[list[ManifestEdit], doc("The edits of manifests that make it.")] = []
     further_commands: Annotated[list[str], doc("If it has `edits`: the commands that are needed as well.")] = []
+    losses: Annotated[list[Loss], doc("What it gives up, the worst first.")] = []
 
 
 class FixPlacement(ReportObject, frozen=True, kw_only=True):
@@ -89,7 +91,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
             "still no, `one-pod` if only one pod was scheduled with it, and `assumed` if a repair is assumed to work."
         ),
     ]
-    risk: Annotated[str, doc("`safe`, `trade-off` or, only with --suggest, `disruptive`.")]
+    risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`. The last needs --suggest, unless it loses data.")]
     helps: Annotated[list[NamedObject], doc("The workloads that are no longer blocked.")]
     changes: Annotated[list[FixChange], doc("All changes, in order. Never empty in a report's own `fixes`.")]
     corrects: Annotated[list[Correction], doc("What it corrects. Empty if it only makes up for capacity.")] = []
@@ -114,6 +116,16 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         """Whether its trial turned on --autoscale, although none of its steps says so."""
         counts_new_nodes = any("autoscale" in change.entry for change in self.changes)
         return counts_new_nodes and all(step.kind != "autoscale" for step in self.steps)
+
+    @property
+    def losses(self) -> list[Loss]:
+        """What its steps give up."""
+        return [loss for step in self.steps for loss in step.losses]
+
+    @property
+    def destroys_data(self) -> bool:
+        """Whether it erases a disk, or may."""
+        return any(loss.destroys_data for loss in self.losses)
 
     @property
     def is_complete(self) -> bool:

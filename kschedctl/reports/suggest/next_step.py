@@ -38,7 +38,13 @@ def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
     if fix.kinds == [FixKind.UNCORDON]:
         # An alternative is shown without its price, but no test shows whether maintenance is over.
         limits[:0] = [sentence for action in actions for sentence in action.price]
-    return NextStep(actions or [StepAction(fix.text)], proof_label(fix), limits)
+    return NextStep(
+        actions or [StepAction(fix.text)],
+        proof_label(fix),
+        limits,
+        is_disruptive=bool(fix.losses),
+        is_withheld=fix.destroys_data,
+    )
 
 
 def proof_label(fix: FixReport) -> str:

@@ -29,7 +29,7 @@ from kschedctl.sources.embedded_template import staged_strategy
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
 from kschedctl.workloads.job import IdleReason, idle_reason
 from kschedctl.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.workload import key_of, user_facing_key
 
 _APPLIED_IN_THEIR_STEP: Final = (
     Pod,
@@ -61,7 +61,10 @@ def install_release(
     if runs_in_phases and (len(release.steps) > 1 or any(step.finishing for step in release.steps)):
         api_state.release_steps = list(release.steps)
     for obj in {id(obj): obj for step in release.steps for obj in step.objects}.values():
-        is_recreated = isinstance(obj, WORKLOAD_TYPES) and release.recreates(obj)
+        is_recreated = release.recreates(obj)
+        if is_recreated and (live_object := release.live_object(obj)):
+            api_state.deleted_objects[key_of(live_object)] = live_object
+            api_state.replaced_by_release.add(key_of(live_object))
         if is_recreated and isinstance(obj, Job) and (old_job := api_state.ownership.workload(workload_key(obj))):
             delete_workload(api_state, old_job)
         is_rolling = rollout_mode is RolloutMode.ROLLING
@@ -115,6 +118,7 @@ def _prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
         namespace, name = object_key(manifest)
         live_object = api_state.find(type(manifest), name, namespace)
         if (owner_key := user_facing_key(manifest)) != workload_key(manifest):  # it stands for a custom resource
+            api_state.deleted_objects[owner_key] = manifest
             workloads = [obj for obj in _workloads(api_state) if user_facing_key(obj) == owner_key]
             _delete(api_state, [*workloads, *api_state.descendant_pods(owner_key)])
         elif isinstance(live_object, Namespace):

@@ -89,6 +89,11 @@ class WorkloadRollout(Controller):
         """Create and delete the pods that are due, and return whether there were any."""
         raise NotImplementedError
 
+    @property
+    def remaining_pods(self) -> list[Pod]:
+        """The pods of earlier revisions that it has not deleted yet."""
+        return self._old_pods()
+
     def result(self) -> RolloutResult:
         """Return the result so far."""
         old_pods = self._old_pods()

@@ -53,6 +53,8 @@ def patch_object(
     new, patched = patched_object(old, patcher, failure, written)
     if recreate:
         world.submit(AdmissionRequest.deletion(old, place=place))
+        if isinstance(old, PersistentVolumeClaim):  # other kinds are recreated in a way that keeps their volumes
+            world.deleted_objects[key_of(old)] = old
     if not (recreate and isinstance(new, Pod)):  # a new pod is admitted when it is created
         document = patched.new if is_complete else None
         world.submit(

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -159,6 +160,11 @@ class DrainSimulation(SimulationResult):
         """The pods without a node, other than those that were pending anyway or that wait by design."""
         excused = self._already_pending_pods.union(self.waiting_for_node)
         return [pod for pod in self.tasks if not pod.placed and pod not in excused]
+
+    @property
+    def leaving_pods(self) -> list[Pod]:
+        """See `SimulationResult.leaving_pods`."""
+        return [drained.pod for drained in self.pods if drained.is_evictable or drained.action is DrainAction.REFUSE]
 
     @property
     def unmanaged_pods(self) -> list[PodOnDrainedNode]:

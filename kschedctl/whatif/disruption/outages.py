@@ -9,7 +9,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.simulation.store import Store
+from kschedctl.simulation.losses import running_pods
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.workloads import WorkloadKey
@@ -39,10 +39,10 @@ def workload_outages(
         is_unknown = any(pod.outcome is Outcome.NO_PROFILE or pod.name in unevaluated_pods for pod in replacements)
         if is_unknown or not _is_service(replacements[0].pod):
             continue
-        before = _running_pods(state.loaded, workload)
+        before = running_pods(state.loaded, workload)
         if not before:
             continue
-        after = _running_pods(state, workload)
+        after = running_pods(state, workload) if state.has_any(Node) else []
         if not after:
             yield WorkloadOutage(workload, len(before), recovers=any(pod.placed for pod in replacements))
         elif _are_replacements(after, replacements) and _stop_together(before, result, evictions.get(workload, ())):
@@ -54,14 +54,6 @@ def _is_service(pod: Pod) -> bool:
     owner = pod.metadata.controller
     runs_to_completion = pod.spec.restart_policy in ("Never", "OnFailure")
     return owner is not None and owner.kind not in ("Job", "DaemonSet") and not runs_to_completion
-
-
-def _running_pods(store: Store, workload: WorkloadKey) -> list[Pod]:
-    return [
-        pod
-        for pod in store.descendant_pods(workload)
-        if is_ready(pod) and (node := store.find(Node, pod.spec.node_name)) and not node.is_down
-    ]
 
 
 def _are_replacements(pods: Sequence[Pod], replacements: Sequence[TrackedPod]) -> bool:

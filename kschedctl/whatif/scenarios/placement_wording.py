@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from shlex import join
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
@@ -29,7 +28,6 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
     """Describe the pods that are not on the expected nodes."""
     name = workload.full_name
     advice = f"Give the nodes {expected_nodes} a label of their own, and add it to the nodeSelector of {name}"
-    commands: tuple[str, ...] = ()
     reason = "no nodeSelector or required node affinity keeps it on those nodes"
     if label := single_label(expected_nodes):
         key, value = label
@@ -38,7 +36,6 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
         if selected == value:
             reason = "Kubernetes does not move running pods when node labels change"
             advice = f"Restart the pods of {name}"
-            commands = _restart_commands(workload)
         elif selected:
             reason = f"its nodeSelector asks for {key}={selected}"
     nodes = format_names(sorted({pod.spec.node_name for pod in misplaced}))
@@ -46,14 +43,7 @@ def misplaced_wording(workload: WorkloadKey, expected_nodes: str, misplaced: Seq
         f"{name} would run outside {expected_nodes}, because {reason}",
         (f"{plural(len(misplaced), 'pod')} would be on {nodes}.",),
         advice,
-        commands,
     )
-
-
-def _restart_commands(workload: WorkloadKey) -> tuple[str, ...]:
-    if workload.kind not in ("Deployment", "StatefulSet", "DaemonSet"):
-        return ()
-    return (join(["kubectl", "rollout", "restart", workload.kind.lower(), workload.name, "-n", workload.namespace]),)
 
 
 def unlabeled_wording(workload: WorkloadKey, label: str, nodes: Sequence[str], *, is_label_used: bool) -> Wording:

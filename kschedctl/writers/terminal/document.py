@@ -134,6 +134,8 @@ def _document_parts(
     yield from _head(document, display, medium)
     blocks = document.blocks
     if (diagnostic := document.diagnostic) is not None:
+        if medium is OutputMedium.WIDE:
+            diagnostic = diagnostic.with_all_commands()
         yield from _spaced_passages([*first_cause_passages(diagnostic), *further_passages(diagnostic)], display)
         blocks = [FactList.from_pairs(diagnostic.details), FactList([], is_separate=True), *blocks]
     for block in blocks_for_medium(blocks, medium):

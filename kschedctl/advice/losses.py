@@ -1,0 +1,82 @@
+"""Judge every step by what its changes lose. No kind of fix declares a deleted PVC, an outage or lost work itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.definitions import Definitions, change_target
+from kschedctl.advice.fix import Fix
+from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.step import ChangeStep, changes_of
+from kschedctl.objects.loss import Loss
+from kschedctl.whatif.changes.changes import Change, Delete
+from kschedctl.whatif.changes.losses import losses_of_changes
+from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, reference_key, with_patches
+
+_STRATEGY_PATHS: Final = ("/spec/strategy", "/spec/updateStrategy")
+
+
+def with_losses(fix: Fix) -> Fix:
+    """Return a fix in which each step has what it loses beyond the steps before it."""
+    if fix.combined_fixes:
+        parts = tuple(map(with_losses, fix.combined_fixes))
+        return replace(fix, combined_fixes=parts, steps=tuple(step for part in parts for step in part.steps))
+    assert fix.definitions is not None
+    steps: list[ChangeStep] = []
+    earlier_losses = frozenset[Loss]()
+    for step in fix.steps:
+        losses = losses_of(changes_of([*steps, step]), fix.definitions, fix.verification.victims)
+        own_losses = step.losses | (losses - earlier_losses)
+        risk = Risk.DISRUPTIVE if any(loss.destroys_data for loss in own_losses) else step.risk
+        steps.append(replace(step, losses=own_losses, risk=risk))
+        earlier_losses |= losses
+    return replace(fix, steps=tuple(steps))
+
+
+def losses_of(changes: Sequence[Change], definitions: Definitions, victims: Iterable[str] = ()) -> frozenset[Loss]:
+    """Return what some changes lose, with the preemption of the `victims` that they lead to.
+
+    What the user's manifests would lose without the changes does not count.
+    """
+    preemptions = (Delete(victim.replace("/", "/Pod/")) for victim in victims)
+    changes = [definitions.as_sent(change) for change in (*changes, *preemptions) if change_target(change)]
+    if (key := repr(changes)) not in definitions.known_losses:
+        definitions.known_losses[key] = _simulated_losses(changes, definitions) if changes else frozenset()
+    return definitions.known_losses[key]
+
+
+def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> frozenset[Loss]:
+    admission = definitions.admission
+    session = admission.session if admission else None
+    namespaces = {target.namespace for target in filter(None, map(change_target, changes))}
+    # An object that does not exist yet has nothing to lose.
+    patches = [
+        change
+        for change in changes
+        if isinstance(change, JsonPatch) and (target := change_target(change)) and definitions.live_object(target)
+    ]
+    release = definitions.release
+    patched = with_patches(release, patches, admission.pod_templates if admission else None)
+    edited = [(old, new) for old, new in zip(release.objects, patched.objects, strict=True) if old is not new]
+    # The price of a new strategy is paid in the next rollout.
+    restarted = [
+        reference_key(patch.reference)
+        for patch in patches
+        if any(operation["path"].startswith(_STRATEGY_PATHS) for operation in patch.operations)
+    ]
+    losses = losses_of_changes(
+        definitions.cluster,
+        namespaces,
+        cluster_changes(release.objects, changes),
+        manifests=[new for _, new in edited],
+        restarted=restarted,
+        session=session,
+    )
+    if losses and edited:
+        losses -= losses_of_changes(
+            definitions.cluster, namespaces, manifests=[old for old, _ in edited], session=session
+        )
+    return losses

@@ -1,0 +1,102 @@
+"""Find what changes would lose if a user made them now, without running the scheduler.
+
+The changes are made in a scratch copy of the cluster. Its rollouts then go as far as they can before any new pod is
+ready. A workload that has no ready pod left at that point has an outage, however quickly its new pods start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.loss import Loss, at_the_cost_of, loss_sentences
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import join_sentences
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.objects.wording import Wording
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.controllers.release import install_release
+from kschedctl.simulation.controllers.workloads import WorkloadController
+from kschedctl.simulation.losses import lost_claims, lost_work, outages
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import with_changed_template
+
+
+def losses_of_changes(
+    cluster: Store,
+    namespaces: set[str],
+    changes: Sequence[Change] = (),
+    *,
+    manifests: Sequence[TopLevel] = (),
+    restarted: Iterable[WorkloadKey] = (),
+    session: Session | None = None,
+) -> frozenset[Loss]:
+    """Return what is lost by applying manifests, making changes and then restarting some workloads.
+
+    `namespaces` are those of the changed objects. The empty one, of a cluster-scoped object, stands for all.
+    """
+    state = _scratch_copy(cluster, namespaces)
+    if session is not None:
+        state.configure(session)
+    install_release(state, manifests, RolloutMode.ROLLING, runs_in_phases=False)
+    for change in changes:
+        with suppress(UsageError):  # Its object exists only in the manifests or in a simulation, and so runs nothing.
+            change.apply(state)
+    for workload in map(state.ownership.workload, restarted):
+        if isinstance(workload, ROLLOUT_KINDS):
+            apply_object(state, with_changed_template(workload))
+
+    # Only a workload that runs has something to lose, and creating the pods of the others takes time.
+    state.scaled_workloads.clear()
+    state.deployed = {
+        key: applied
+        for key, applied in state.deployed.items()
+        if key.kind != "CronJob" and any(pod.spec.node_name for pod in cluster.descendant_pods(key))
+    }
+    controller = WorkloadController()
+    controller.reconcile(state)
+    while any(rollout.step() for rollout in controller.rollouts):
+        pass
+    replaced_later = (pod for rollout in controller.rollouts for pod in rollout.remaining_pods)
+    stopped = state.stopped_pods
+    return frozenset(
+        (*lost_claims(state, replaced_later), *lost_work(cluster, stopped.values()), *outages(cluster, stopped))
+    )
+
+
+def losses_of_restart(cluster: Store, workload: WorkloadKey, *changes: Change) -> frozenset[Loss]:
+    """Return what a rollout of a workload loses, as after an edit of its pod template."""
+    return losses_of_changes(cluster, {workload.namespace}, changes, restarted=[workload])
+
+
+def with_price_of_restart(advice: Wording, cluster: Store, workload: WorkloadKey, *changes: Change) -> Wording:
+    """Judge untested advice that starts a rollout. If that loses anything, say so first, and print no command."""
+    if losses := losses_of_restart(cluster, workload, *changes):
+        text = join_sentences(at_the_cost_of(losses, advice.advice), *loss_sentences(losses))
+        return replace(advice, advice=text.removesuffix("."), commands=())
+    return advice
+
+
+def _scratch_copy(cluster: Store, namespaces: set[str]) -> ApiState:
+    """Copy the objects that changes in some namespaces can reach. The pods are read only if they are needed."""
+    is_cluster_wide = "" in namespaces
+    objects = (
+        obj
+        for object_type, kind in KIND_BY_TYPE.items()
+        if object_type is not Pod and cluster.has_any(object_type)
+        for obj in cluster.all(object_type)
+        if is_cluster_wide or not kind.namespaced or obj.namespace in namespaces
+    )
+    if is_cluster_wide:
+        return ApiState(objects, lambda: cluster.all(Pod))
+    return ApiState(objects, lambda: (pod for namespace in sorted(namespaces) for pod in cluster.pods_in(namespace)))
