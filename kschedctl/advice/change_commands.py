@@ -8,6 +8,7 @@ immutable object is saved and recreated. If no command is safe, there is none, a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -28,6 +29,7 @@ from kschedctl.objects.json_patch import (
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.patch_preconditions import with_preconditions
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.simulation.store import Store
@@ -39,8 +41,8 @@ from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
 
 
-def commands_of_step(step: ChangeStep, definitions: Definitions) -> list[list[str]]:
-    """Return one list of commands for each change of a step. The list is empty for a change to be made by hand."""
+def commands_of_step(step: ChangeStep, definitions: Definitions, earlier: Sequence[Change] = ()) -> list[list[str]]:
+    """Return the commands for each change of a step, after the `earlier` changes. One to make by hand has none."""
     is_all_manual = all(instruction.needs_person for instruction in step.instructions)
     commands_per_change: list[list[str]] = []
     for index, change in enumerate(step.changes):
@@ -49,12 +51,16 @@ def commands_of_step(step: ChangeStep, definitions: Definitions) -> list[list[st
             continue
         commands = _stateful_set_pvc_commands(change, definitions, earlier_changes=step.changes[:index])
         if not commands:
-            commands = commands_of_change(change, definitions, later_changes=step.changes[index + 1 :])
+            commands = commands_of_change(
+                change, definitions, step.changes[index + 1 :], [*earlier, *step.changes[:index]]
+            )
         commands_per_change.append(commands)
     return commands_per_change
 
 
-def commands_of_change(change: Change, definitions: Definitions, later_changes: Sequence[Change] = ()) -> list[str]:
+def commands_of_change(
+    change: Change, definitions: Definitions, later_changes: Sequence[Change] = (), earlier: Sequence[Change] = ()
+) -> list[str]:
     """Return the commands for one change, or none if kubectl cannot make it safely or a controller would undo it."""
     target = change_target(change)
     if target is None:
@@ -65,7 +71,7 @@ def commands_of_change(change: Change, definitions: Definitions, later_changes: 
         case JsonPatch():
             file = definitions.file_of(target)
             if file is None:
-                return _live_patch_commands(target, live_object, change)
+                return _live_patch_commands(target, live_object, _document_after(earlier, target, definitions), change)
             return [] if file in definitions.unpatchable_files else [kubectl.patch_file(file, change.operations)]
         case AddObject(manifest):
             return [kubectl.create(target, manifest)]
@@ -185,32 +191,42 @@ def _stateful_sets_with_correct_template(
                 yield Reference("StatefulSet", pvc.namespace, stateful_set.name)
 
 
-def _live_patch_commands(target: Reference, live_object: TopLevel | None, patch: JsonPatch) -> list[str]:
+def _document_after(changes: Sequence[Change], target: Reference, definitions: Definitions) -> Any:
+    """Return an object as a command finds it once those before it have run."""
+    try:
+        return definitions.document(target, changes)
+    except LookupError:  # The patches apply only after the user's own changes.
+        return definitions.document(target)
+
+
+def _live_patch_commands(
+    target: Reference, live_object: TopLevel | None, document: Any, patch: JsonPatch
+) -> list[str]:
     """Return the commands that patch an object in the cluster, or that recreate it if the fields are immutable.
 
     Return none if recreating the object could do harm, or if its controller would undo the patch.
     """
     operations = patch.operations
+    recreation = kubectl.recreate(target, with_preconditions(document, operations))
     has_controller = live_object is not None and live_object.metadata.controller is not None
     if target.kind == "Pod" and not all(is_allowed_pod_update(operation) for operation in operations):
         # Deleting a running pod would bypass its PDB, and a controller would bring back the old spec.
         is_running = isinstance(live_object, Pod) and bool(live_object.spec.node_name)
-        return [] if is_running or has_controller else [kubectl.recreate(target, operations)]
+        return [] if is_running or has_controller else [recreation]
     if is_recreated_by(patch):
         may_hold_data = isinstance(live_object, PersistentVolume) and bool(live_object.spec.claim_ref)
-        return [] if may_hold_data else [kubectl.recreate(target, operations)]
+        return [] if may_hold_data else [recreation]
     has_immutable_template = target.kind == "Job" and not target.group
     if has_immutable_template or has_controller:
         return []
     if any("/volumeClaimTemplates" in operation["path"] for operation in operations):
         can_recreate = isinstance(live_object, StatefulSet) and edits_claim_templates(patch)
-        return [kubectl.recreate(target, operations)] if can_recreate else []
+        return [recreation] if can_recreate else []
     if live_object is None:
         return [kubectl.patch(target, operations)]
-    document = known_document(live_object, {})
     edits_volumes = any(operation["path"].startswith(_volumes_path(target)) for operation in operations)
-    if edits_volumes and not has_whole_template(live_object, document):
-        return _commands_by_volume_name(target, live_object, operations)
+    if edits_volumes and not has_whole_template(live_object, known_document(live_object, {})):
+        return _commands_by_volume_name(target, document, operations)
     return [patch_command(target, document, operations)]
 
 
@@ -219,8 +235,8 @@ def _volumes_path(target: Reference) -> str:
     return pointer(*template_path(target.kind), "spec", "volumes")
 
 
-def _commands_by_volume_name(target: Reference, live_object: TopLevel, operations: Sequence[Operation]) -> list[str]:
-    """Return a strategic merge patch for the edited volumes, after a JSON Patch for any other operations.
+def _commands_by_volume_name(target: Reference, document: Any, operations: Sequence[Operation]) -> list[str]:
+    """Return a strategic merge patch for the edited volumes, after a command for any other operations.
 
     A snapshot omits some volumes, so an index may mean another volume in the real cluster. A strategic merge patch
     goes by name instead. A removal gets no commands, because the snapshot also omits the mounts that must go too.
@@ -230,11 +246,12 @@ def _commands_by_volume_name(target: Reference, live_object: TopLevel, operation
     other_operations = [operation for operation in operations if operation not in volume_operations]
     if any(operation["op"] == "remove" for operation in volume_operations):
         return []
-    document = to_document(live_object)
     old_volumes = value_at(document, volumes_path) or ()
     new_volumes = value_at(apply_patch(document, volume_operations), volumes_path)
     merge_patch: object = [volume for volume in new_volumes if volume not in old_volumes]
     for field in reversed(split_pointer(volumes_path)):
         merge_patch = {field: merge_patch}
     volume_command = kubectl.kubectl("patch", target, "--type=strategic", "-p", kubectl.compact_json(merge_patch))
-    return [kubectl.patch(target, other_operations), volume_command] if other_operations else [volume_command]
+    return (
+        [patch_command(target, document, other_operations), volume_command] if other_operations else [volume_command]
+    )

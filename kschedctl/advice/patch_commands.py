@@ -5,7 +5,7 @@ which is the form that merge patches take. That fragment is then recognized as `
 fragments become `kubectl label`, `kubectl set resources` or a merge patch. The fallback is `patch --type=json`.
 
 A command writes only what the patch writes. It never repeats the other entries of a list, which may have changed
-since the snapshot.
+since the snapshot. A patch by index first tests the entry.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from kschedctl.advice import kubectl
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import Operation, apply_patch, pointer, split_pointer, value_at
 from kschedctl.objects.merge_patch import merge_patch
+from kschedctl.objects.patch_preconditions import overwrites_list, with_preconditions
 from kschedctl.objects.strategic_merge import StrategicMergeError, merge_key, strategic_merge
 from kschedctl.workloads.pod_template import template_path
 
@@ -27,15 +28,16 @@ _METADATA_VERBS: Final = {"labels": "label", "annotations": "annotate"}
 
 def patch_command(target: Reference, document: Any, operations: Sequence[Operation]) -> str:
     """Return the plainest command for a patch of `target`. `document` has the target's fields, as far as known."""
+    json_patch = kubectl.patch(target, with_preconditions(document, operations))
     try:
         patched = apply_patch(document, operations)
         fragment = _as_fragment(document, patched, operations)
     except (LookupError, TypeError):  # The patch applies only after other changes to the object.
-        return kubectl.patch(target, operations)
+        return json_patch
     command = _taint_command(target, document, patched)
-    if command is None and fragment:
+    if command is None and fragment and not any(overwrites_list(document, operation) for operation in operations):
         command = _metadata_command(target, fragment) or _merge_command(target, document, patched, fragment)
-    return command or kubectl.patch(target, operations)
+    return command or json_patch
 
 
 def _merge_command(target: Reference, document: Any, patched: Any, fragment: Any) -> str | None:

@@ -11,7 +11,8 @@ import json
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
-from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.json_patch import add_op, to_document
+from kschedctl.objects.patch_preconditions import with_preconditions
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.store import Store
@@ -59,6 +60,6 @@ def _patch_commands(pod: Pod, store: Store) -> tuple[str, ...]:
     ]
     if not operations:
         return ()
-    patch = json.dumps(operations, separators=(",", ":"))
+    patch = json.dumps(with_preconditions(to_document(workload), operations), separators=(",", ":"))
     command = kubectl_command("patch", owner.kind.lower(), owner.name, "-n", pod.namespace, "--type=json", "-p", patch)
     return (command,)

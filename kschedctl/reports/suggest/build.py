@@ -18,7 +18,7 @@ from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Trait
-from kschedctl.causes.steps.step import ChangeStep, highest_risk
+from kschedctl.causes.steps.step import ChangeStep, changes_of, highest_risk
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -55,15 +55,17 @@ def fix_report(fix: Fix) -> FixReport:
     steps: list[RemedyChange] = []
     changes: list[FixChange] = []
     corrections: list[Correction] = []
+    earlier: list[Change] = []
     for single_fix in fix.combined_fixes or [fix]:
         definitions = single_fix.definitions
         assert definitions is not None
-        steps += _step_reports(single_fix, definitions)
+        steps += _step_reports(single_fix, definitions, earlier)
         if single_fix.scope != "workload" or definitions.can_make(single_fix.changes):
-            changes += (change for step in single_fix.steps for change in _change_reports(step, definitions))
+            changes += _change_reports(single_fix.steps, definitions, earlier)
             corrections += (
                 correction for step in single_fix.steps for correction in _corrections(step, single_fix, definitions)
             )
+        earlier += changes_of(single_fix.steps)
     is_for_workload = fix.scope == "workload"
     return FixReport(
         text=_with_places(fix.steps) if is_for_workload else ". ".join(step.text for step in steps),
@@ -100,14 +102,15 @@ def _placement(fix: Fix) -> FixPlacement:
     )
 
 
-def _step_reports(fix: Fix, definitions: Definitions) -> list[RemedyChange]:
+def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change]) -> list[RemedyChange]:
     """Equal steps for several workloads become one, and so do all new nodes."""
     steps_by_text = group_pairs((step.text, step) for step in _by_object(fix.steps) if step.text)
     editor = ReleaseEditor(definitions.release)
-    return [
-        *_new_nodes([step for step in fix.steps if not step.text], definitions),
-        *(_step_report(equal_steps, definitions, editor, fix.scope) for equal_steps in steps_by_text.values()),
-    ]
+    reports = list(_new_nodes([step for step in fix.steps if not step.text], definitions))
+    for equal_steps in steps_by_text.values():
+        reports.append(_step_report(equal_steps, definitions, editor, fix.scope, earlier))
+        earlier = [*earlier, *changes_of(equal_steps)]
+    return reports
 
 
 def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
@@ -191,9 +194,13 @@ def _named(key: WorkloadKey | Reference) -> NamedObject:
     return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
 
 
-def _change_reports(step: ChangeStep, definitions: Definitions) -> list[FixChange]:
-    pairs = zip(step.changes, commands_of_step(step, definitions), strict=True)
-    return [_change_report(change, commands, definitions) for change, commands in pairs]
+def _change_reports(
+    steps: Sequence[ChangeStep], definitions: Definitions, earlier: Sequence[Change]
+) -> Iterator[FixChange]:
+    for step in steps:
+        for change, commands in zip(step.changes, commands_of_step(step, definitions, earlier), strict=True):
+            yield _change_report(change, commands, definitions)
+        earlier = [*earlier, *step.changes]
 
 
 def _change_report(change: Change, commands: list[str], definitions: Definitions) -> FixChange:
@@ -234,11 +241,15 @@ def _losses(steps: Sequence[ChangeStep]) -> list[Loss]:
 
 
 def _step_report(
-    steps: Sequence[ChangeStep], definitions: Definitions, editor: ReleaseEditor, scope: FixScope
+    steps: Sequence[ChangeStep],
+    definitions: Definitions,
+    editor: ReleaseEditor,
+    scope: FixScope,
+    earlier: Sequence[Change],
 ) -> RemedyChange:
     """Report one step, or the same step in several workloads."""
     first = steps[0]
-    changes = [change for step in steps for change in _change_reports(step, definitions)]
+    changes = list(_change_reports(steps, definitions, earlier))
     # The patch of a manual step may hold a value that only stands in for the real one.
     edits = editor.edits([change for step in steps if not _has_stand_in(step) for change in step.changes])
     cluster_commands = _commands(first, [change for change in changes if change.file is None])
