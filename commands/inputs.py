@@ -130,8 +130,7 @@ def load_clusters(
         with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
         for item in config_per_version
     ]
-    if len(cluster_sources) > len(cluster.cluster or ()) and (origin := loaded_objects.snapshots[-1].origin):
-        clusters = [replace(item, live_context=origin.context or "") for item in clusters]
+    clusters = [_with_live_target(item, cluster, loaded_objects) for item in clusters]
     if connection is not None:
         clusters = [item.with_server_dry_run(connection, cluster.timeout) for item in clusters]
     if earlier is not None:
@@ -143,6 +142,14 @@ def load_clusters(
         )
         for item in clusters
     ]
+
+
+def _with_live_target(cluster: Cluster, options: ClusterOptions, objects: LoadedObjects) -> Cluster:
+    """Record how a printed command reaches the cluster, if that was read live."""
+    if len(cluster.source) == len(options.cluster or ()):
+        return cluster
+    kubeconfig = printable_path(str(options.kubeconfig)) if options.kubeconfig else None
+    return replace(cluster, live_context=objects.snapshots[-1].origin.context or "", kubeconfig=kubeconfig)
 
 
 def cluster_loader(
@@ -159,12 +166,12 @@ def cluster_loader(
 
     def load_for_paths(paths: tuple[str, ...], scheduler_config: WrittenScheduler) -> Cluster:
         scheduler_config.check()
+        cluster_options = cluster.with_files(paths) if paths else cluster
         if paths not in loaded_by_paths:
-            cluster_options = cluster.with_files(paths) if paths else cluster
             loaded_by_paths[paths] = _load_objects(cluster_options, None, observer, scheduler_config)
         objects, sources, connection = loaded_by_paths[paths]
         loaded_cluster = with_autoscaling(Cluster.of(objects, sources, scheduler_config, options))
-        loaded_cluster = loaded_cluster.with_allowed_caveats(*allowed)
+        loaded_cluster = _with_live_target(loaded_cluster, cluster_options, objects).with_allowed_caveats(*allowed)
         if connection is not None:
             loaded_cluster = loaded_cluster.with_server_dry_run(connection, cluster.timeout)
         has_extenders = bool(loaded_cluster.scheduler.extenders)

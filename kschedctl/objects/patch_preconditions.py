@@ -42,7 +42,7 @@ def overwrites_list(document: Any, operation: Operation) -> bool:
 def _entries_relied_on(document: Any, operation: Operation) -> list[tuple[str, Any]]:
     """Return the named list entries on an operation's path, and the innermost entry or list that it changes."""
     tokens = split_pointer(operation["path"])
-    entries = []
+    entries: list[tuple[str, Any]] = []
     for depth, token in enumerate(tokens):
         parent, path = pointer(*tokens[:depth]), pointer(*tokens[: depth + 1])
         entry = value_at(document, path)

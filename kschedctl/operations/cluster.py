@@ -117,6 +117,7 @@ class Cluster(Struct, frozen=True, dict=True):
         restorations: The candidate fixes that this comparison has found for one question.
         rollout: What happens to the running pods of a workload, if single pods of its new manifest are evaluated.
         arguments: The options that a printed command must repeat, if a command line states the whole question.
+        kubeconfig: The kubeconfig file that the user has named, if the last source is a live cluster.
     """
 
     objects: Sequence[TopLevel]
@@ -153,6 +154,7 @@ class Cluster(Struct, frozen=True, dict=True):
     restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
     rollout: RolloutMode = RolloutMode.ROLLING
     arguments: Arguments | None = None
+    kubeconfig: str | None = None
 
     @classmethod
     def load(
@@ -549,7 +551,16 @@ class Cluster(Struct, frozen=True, dict=True):
             replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
         ]
         summary = cluster_summary(self.session.cluster, self.source, change_caveats, self.taken_at, self.changes)
-        return self.checked(replace(summary, live_context=self.live_context, arguments=self.arguments), self.input)
+        contexts = {header.origin.context for header in self.headers} - {self.live_context}
+        summary = replace(
+            summary,
+            live_context=self.live_context,
+            kubeconfig=self.kubeconfig,
+            snapshot_contexts=sorted(filter(None, contexts)),
+            redacted=any(header.redacted for header in self.headers),
+            arguments=self.arguments,
+        )
+        return self.checked(summary, self.input)
 
     @cached_property
     def records(self) -> Records:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -13,6 +12,7 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
 _COMMANDS_BY_FLAG: Final = {
+    "--kubeconfig": (),  # It is among the options for the input, which a comment shows in part.
     "--survive": ("plan",),
     "--max-cost": ("plan",),
     "--trials": ("plan",),
@@ -20,15 +20,6 @@ _COMMANDS_BY_FLAG: Final = {
     "--ignore-pending": ("plan", "simulate"),
 }
 """The recorded options that only some commands accept."""
-_QUOTED_OR_KUBECTL: Final = re.compile(r"""'[^']*'|"[^"]*"|(?P<kubectl>(?:^|(?<=[|&;] )|(?<=\$\())kubectl )""")
-
-
-def with_context(command: str, cluster: ClusterSummary | None) -> str:
-    """Point each kubectl of a command line at the context of a live cluster, which may not be the current one."""
-    if cluster is None or not cluster.live_context:
-        return command
-    kubectl = f"kubectl --context {shlex.quote(cluster.live_context)} "
-    return _QUOTED_OR_KUBECTL.sub(lambda match: kubectl if match["kubectl"] else match[0], command)
 
 
 def follow_up_command(
@@ -97,4 +88,4 @@ def _with_open_pool(options: Arguments, pool: str) -> Arguments | None:
 def _input_options(cluster: ClusterSummary) -> list[str]:
     files = cluster.source if cluster.live_context is None else cluster.source[:-1]
     options = [word for file in files for word in ("-c", file)]
-    return [*options, "--context", cluster.live_context] if cluster.live_context else options
+    return [*options, *cluster.live_options]

@@ -49,7 +49,7 @@ def header_line(report: _Report, now: datetime | None = None) -> str:
 
 def cluster_text(report: _Report, now: datetime | None = None) -> str:
     """Name the cluster and its age. Empty if neither is known."""
-    return ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
+    return ", ".join(filter(None, (report.cluster.title, snapshot_age_text(report, now))))
 
 
 def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:

@@ -275,9 +275,13 @@ class Report(ReportObject, frozen=True, kw_only=True):
         """Return why the simulated answer is no, or an error."""
         return ()
 
+    def all_clusters(self) -> Sequence[ClusterSummary]:
+        """Return the clusters that it is about."""
+        return [getattr(self, "cluster")]  # noqa: B009
+
     def all_caveats(self) -> Sequence[Caveat]:
         """Return the findings of the checks."""
-        return cast("ClusterSummary", getattr(self, "cluster")).caveats  # noqa: B009
+        return [caveat for cluster in self.all_clusters() for caveat in cluster.caveats]
 
 
 def worst_answer(answers: Iterable[SimulatedAnswer]) -> SimulatedAnswer:
@@ -378,6 +382,23 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     arguments: Annotated[
         Arguments | None, doc("The options that printed commands repeat. Null if no command line states the question.")
     ] = None
+    kubeconfig: Annotated[str | None, doc("The --kubeconfig with which a live cluster was read, if any.")] = None
+    snapshot_contexts: Annotated[list[str], doc("The kubeconfig contexts in which the snapshots were taken.")] = []
+    redacted: Annotated[bool, doc("Whether the names are pseudonyms, which no cluster knows.")] = False
+
+    @property
+    def live_options(self) -> list[str]:
+        """The options with which kubectl or kschedctl reaches the live cluster. Empty for files."""
+        options = {"--context": self.live_context, "--kubeconfig": self.kubeconfig}
+        return [word for flag, value in options.items() if value for word in (flag, value)]
+
+    @property
+    def title(self) -> str:
+        """The sources, with what a reader must know about a snapshot before pasting a command."""
+        sources = ", ".join(self.source)
+        if self.redacted:
+            return f"{sources} (names are redacted)"
+        return f"{sources} (context {', '.join(self.snapshot_contexts)})" if self.snapshot_contexts else sources
 
     @property
     def unevaluated(self) -> list[str]:

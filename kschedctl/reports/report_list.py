@@ -10,7 +10,8 @@ from typing import Annotated, Any
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.reports.model import Blocked, BlockedList, Caveat, Verdict, VerdictName
+from kschedctl.reports.command_target import addressed, live_cluster
+from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, Verdict, VerdictName
 from kschedctl.reports.suggest.fixes import FixReport
 
 
@@ -27,6 +28,7 @@ class ListSummary(ReportObject, frozen=True, kw_only=True):
 class ReportList:
     """Passes reports to a writer one at a time, and keeps only what they say together.
 
+    Their commands get the options for a live cluster here.
     `find_shared_fixes` searches for what makes all of them pass. It is called only if several fail.
     `caveats` limit an empty list.
     """
@@ -43,10 +45,13 @@ class ReportList:
         self._verdicts = Counter[str]("unknown" for caveat in caveats if caveat.is_open)
         self._own_fixes = list[FixReport]()
         self._outcomes = dict[bool, str | None]()
+        self._cluster: ClusterSummary | None = None
         self._blocked = dict[NamedObject, Blocked]()
 
     def __iter__(self) -> Iterator[Any]:
         for report in self._reports:
+            self._cluster = live_cluster(report)
+            report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
                 self._own_fixes += report.fixes
@@ -73,7 +78,7 @@ class ReportList:
         # So does a shared one, if its simulation does not show that item's failure.
         shared = (
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
-            for fix in self._find_shared_fixes()
+            for fix in addressed(self._find_shared_fixes(), self._cluster)
         )
         fixes: dict[str, FixReport] = {}
         for fix in (*shared, *own):

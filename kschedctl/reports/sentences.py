@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
@@ -13,7 +13,7 @@ from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.document import TextLines
 from kschedctl.reports.explain.model import Explanation, OutcomeName
 from kschedctl.reports.follow_up import follow_up_command, object_words
-from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
+from kschedctl.reports.model import ClusterSummary, PodSummary
 
 if TYPE_CHECKING:
     from kschedctl.reports.preempt.model import Preemption
@@ -96,29 +96,29 @@ def never_preempts_text(cause: RootCause | None) -> str:
     return "" if is_stated else "It evicts no other pod, because it has preemptionPolicy: Never"
 
 
-def pod_notes(
-    pod: PodSummary, cluster: ClusterSummary, *, show_all: bool = False, in_group: bool = False
-) -> list[tuple[str, str]]:
+def pod_notes(pod: PodSummary, *, show_all: bool = False, in_group: bool = False) -> list[tuple[str, str]]:
     """Return labeled notes on equivalent pods, other replicas and the pod's current node."""
     note_rows = equivalent_pod_rows(pod, show_all=show_all)
-    if pod.workload is not None and not in_group and (hint := _other_replicas_hint(pod, pod.workload, cluster)):
+    if pod.workload is not None and pod.workload.kind == "DaemonSet" and not in_group:
+        hint = "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
         note_rows.append(("note", hint))
     if pod.running_on:
         note_rows.append(("note", f"Already bound to {pod.running_on}; evaluated as if it were recreated"))
     return note_rows
 
 
-def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary) -> str | None:
+def other_replicas_blocks(pod: PodSummary, cluster: ClusterSummary) -> Iterator[TextLines]:
     """Suggest the command that evaluates a workload's other replicas, if it has any."""
-    if workload.kind == "DaemonSet":
-        return "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
+    workload = pod.workload
+    if workload is None or workload.kind == "DaemonSet":
+        return
     if workload.from_cluster:
         subject = object_words(workload.kind, workload.namespace, workload.name, cluster)
-        command = follow_up_command(["capacity", *subject], cluster)
-        return f"One additional replica was evaluated. To see how many fit: {command}"
-    if workload.pods is not None and workload.pods <= 1:
-        return None
-    return f"Only one replica was evaluated. To schedule all of them: {all_replicas_command(pod, cluster)}"
+        heading = "One additional replica was evaluated. To see how many fit:"
+        yield TextLines([follow_up_command(["capacity", *subject], cluster)], heading=heading, no_wrap=True)
+    elif workload.pods is None or workload.pods > 1:
+        heading = "Only one replica was evaluated. To schedule all of them:"
+        yield TextLines([all_replicas_command(pod, cluster)], heading=heading, no_wrap=True)
 
 
 def all_replicas_command(pod: PodSummary, cluster: ClusterSummary) -> str:

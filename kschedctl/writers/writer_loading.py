@@ -40,6 +40,7 @@ _DOCUMENT_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
         Format.HTML: "kschedctl.writers.html.page:html_pieces",
     }
 )
+_CI_FORMATS: Final = (Format.MARKDOWN, Format.GITHUB, Format.SARIF, Format.JUNIT)
 _DATA_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
     {Format.JSON: "kschedctl.writers.structured:json_pieces", Format.YAML: "kschedctl.writers.structured:yaml_pieces"}
 )
@@ -78,11 +79,31 @@ def writer_loaders(
             loader_by_format[Format.NAME] = partial(_name_writer, f"{module}:names")
     return MappingProxyType(
         {
-            output_format: loader_by_format[output_format]
+            output_format: partial(_addressing_writer, loader_by_format[output_format], output_format)
             for output_format in Format
             if output_format in loader_by_format
         }
     )
+
+
+def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -> Writer[Any]:
+    """Return a writer whose commands go to the cluster that was read. Formats for CI name only its context."""
+    from kschedctl.reports.command_target import addressed, for_other_readers, live_cluster
+    from kschedctl.reports.report_list import ReportList
+
+    write = load()
+
+    def write_addressed(
+        reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
+    ) -> Iterator[str]:
+        if not isinstance(reports, ReportList):
+            reports = (addressed(report, live_cluster(report)) for report in reports)
+        if output_format in _CI_FORMATS:
+            reports = (for_other_readers(report) if live_cluster(report) else report for report in reports)
+            above = map(for_other_readers, above)
+        return write(reports, look, above)
+
+    return write_addressed
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:

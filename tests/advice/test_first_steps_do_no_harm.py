@@ -60,7 +60,7 @@ def test_new_object_precedes_the_manifest_that_uses_it(command, start):
         kind="priority", text="", subject="", risk="safe", consequence="", commands=[], further_commands=[command]
     )
     fix = FixReport(text="", proof="passes", risk="safe", helps=[], changes=[], steps=[step])
-    assert step_of_fix(fix, None).actions[0].price[0].startswith(start)
+    assert step_of_fix(fix).actions[0].price[0].startswith(start)
 
 
 @pytest.mark.parametrize(

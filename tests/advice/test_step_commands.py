@@ -6,7 +6,7 @@ from kschedctl.advice.change_commands import commands_of_change
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.objects.json_patch import add_op, remove_op
-from kschedctl.reports.follow_up import with_context
+from kschedctl.reports.command_target import with_context
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, LabelNodes

@@ -55,8 +55,7 @@ def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
 
 def _header_line(report: SideBySide) -> str:
     side_headers = [
-        f"kube-scheduler {side.scheduler.version}"
-        + (f", {', '.join(side.cluster.source)}" if side.cluster.source else "")
+        f"kube-scheduler {side.scheduler.version}" + (f", {side.cluster.title}" if side.cluster.source else "")
         for side in report.sides
     ]
     if side_headers[0] == side_headers[1]:

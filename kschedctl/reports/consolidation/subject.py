@@ -72,7 +72,7 @@ def shrink_subject(report: Consolidation) -> ScreenSubject:
         return _with_autoscalers(subject, plan) if report.nodes else subject
     if report.right_sizing or any(report.survives.values()):  # no autoscaler heeds those, so it is not the subject
         return _with_autoscalers(_without_removals(subject, report), report)
-    with_autoscaler = with_scale_down(subject, report.scale_down, report.cluster, is_possible=False)
+    with_autoscaler = with_scale_down(subject, report.scale_down, is_possible=False)
     return _without_removals(subject, report) if with_autoscaler is subject else with_autoscaler
 
 
@@ -149,7 +149,7 @@ def _with_autoscalers(subject: ScreenSubject, plan: Consolidation) -> ScreenSubj
     above_minimum = [node for node in plan.scale_down if all(why.code != "minimum-size" for why in node.blockers)]
     removes_nodes = autoscaler_removes_nodes(above_minimum)
     if not plan.right_sizing:
-        return with_scale_down(subject, above_minimum, plan.cluster, is_possible=bool(plan.nodes) or not removes_nodes)
+        return with_scale_down(subject, above_minimum, is_possible=bool(plan.nodes) or not removes_nodes)
     if not removes_nodes:
         return subject
     risk = ", even spare ones" if plan.safety.minimum else " by itself"

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, join_sentences
+from kschedctl.reports.command_target import addressed
 from kschedctl.reports.diagnostic.findings import (
     allow_flags,
     finding_statement,
@@ -54,7 +55,7 @@ def with_diagnostic(
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
         warnings.append(subject.autoscale_hint)
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
-    return replace(document, verdict=headline, diagnostic=diagnostic)
+    return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
 
 
 def without_steps(report_document: ReportDocument) -> ReportDocument:
@@ -75,11 +76,11 @@ def _no(
     asked_for = [note for note in notes if note.prominence is Prominence.REQUESTED and not note.blames_changes]
     # A step that edits an operator's pods or workloads would be undone.
     on_owners = [note for note in notes if note.prominence is Prominence.WITH_FIXES]
-    owner_notes = [replace(note, evidence=(), scope=note.evidence) for note in _statements(on_owners, answer)]
+    owner_notes = [replace(note, evidence=(), scope=note.evidence) for note in _statements(on_owners)]
     return Headline(Tone.NO, as_sentence(text).removesuffix(".")), replace(
         diagnostic,
-        doubts=_statements(doubts, answer),
-        notes=[*_statements(asked_for, answer), *owner_notes],
+        doubts=_statements(doubts),
+        notes=[*_statements(asked_for), *owner_notes],
         details=[*diagnostic.details, *_note_rows([note for note in notes if note not in (*asked_for, *on_owners)])],
     )
 
@@ -91,7 +92,7 @@ def _unknown(
     if not doubts:
         headline, diagnostic = _no(subject, answer, doubts, notes)
         return replace(headline, tone=Tone.MIXED), diagnostic
-    first, *others = _statements(doubts, answer)
+    first, *others = _statements(doubts)
     # A fix for what is merely missing from the input would change a cluster that may be healthy.
     fix_steps = [] if doubts[0].is_unevaluated else _fix_steps(answer)
     diagnostic = Diagnostic(
@@ -130,13 +131,13 @@ def _yes(
         evidence=subject.evidence,
         steps=[*_fix_steps(answer), *subject.steps],
         other_causes=subject.failures,
-        doubts=[*_statements(doubts, answer)[1:], *_statements(minor_doubts, answer)],
-        notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step), answer),
+        doubts=[*_statements(doubts)[1:], *_statements(minor_doubts)],
+        notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step)),
         details=_note_rows(list(filter(is_background, notes))),
     )
     if main_caveat is None:
         return headline, diagnostic
-    statement = _statements(doubts or [main_caveat], answer)[0]
+    statement = _statements(doubts or [main_caveat])[0]
     conjunction = "and" if ", but " in subject.result else "but"
     link = f", {conjunction} that is uncertain: " if main_caveat.is_open else f", {conjunction} "
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
@@ -158,14 +159,14 @@ def _fix_steps(answer: Answer) -> list[NextStep]:
         return []
     from kschedctl.reports.suggest.next_step import step_of_fix  # most passes have no fix
 
-    return [step_of_fix(fix, answer.cluster) for fix in answer.shown_fixes]
+    return [step_of_fix(fix) for fix in answer.shown_fixes]
 
 
-def _statements(caveats: Sequence[Caveat], answer: Answer) -> list[Statement]:
+def _statements(caveats: Sequence[Caveat]) -> list[Statement]:
     """Word findings. Those that would read the same become one, with the evidence of all."""
     statements: dict[str, Statement] = {}
     for caveat in caveats:
-        statement = finding_statement(caveat, answer.cluster)
+        statement = finding_statement(caveat)
         if caveat.accepted:
             suffix = " (accepted)" if caveat.may_change_answer else ""
             statement = replace(statement, text=statement.text + suffix, step=None)

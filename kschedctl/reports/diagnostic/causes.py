@@ -78,7 +78,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
         early.append(StatedCause(subject.first_obstacle, step_comes_first=True))
     late = list[StatedCause]()
     for blocker in taking_turns(other_blockers, lambda blocker: blocker.code):
-        statement = finding_statement(blocker, answer.cluster)
+        statement = finding_statement(blocker)
         effects = [
             entry for entry in entries if _reason(entry.cause) not in blockers and _follows_from(entry, blocker)
         ]
@@ -95,7 +95,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
         # A blocked workload already leads with the first thing that stops it.
         (late if blocker.workloads and not effects else early).append(cause)
     groups = taking_turns(_with_equal_causes(entries), lambda group: _root_cause(group[0]).type)
-    causes = [_of_workloads(group, subject, answer, blockers) for group in groups]
+    causes = [_of_workloads(group, subject, blockers) for group in groups]
     return [*early, *causes, *late, *map(StatedCause, subject.failures)]
 
 
@@ -142,9 +142,7 @@ def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
     return [[entry for group in groups for entry in group] for groups in merged]
 
 
-def _of_workloads(
-    group: Sequence[Blocked], subject: ScreenSubject, answer: Answer, blockers: dict[str, Caveat]
-) -> StatedCause:
+def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: dict[str, Caveat]) -> StatedCause:
     """Word the cause of some workloads. Its figures are those of the first one that waits for no other."""
     group = sorted(group, key=lambda entry: entry.root is not None)
     first = group[0]
@@ -155,8 +153,8 @@ def _of_workloads(
         text = _reason(cause) if cause.names_workload else f"{subject.state(first)}: {_reason(cause)}"
         evidence = cause.evidence
     blocker = blockers.get(_reason(cause))
-    finding = finding_statement(blocker, None) if blocker else None
-    step = advised_step(cause, answer.cluster)
+    finding = finding_statement(blocker) if blocker else None
+    step = advised_step(cause)
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),

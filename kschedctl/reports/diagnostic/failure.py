@@ -37,7 +37,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
         evidence=[*changes, *evidence, *subject.evidence],
         warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
-        other_causes=[_with_own_step(cause, first, fixes, answer) for cause in others],
+        other_causes=[_with_own_step(cause, first, fixes) for cause in others],
         details=[
             *(("context", sentence) for sentence in first.asides),
             *setting_rows(answer.blocked),
@@ -117,7 +117,7 @@ def _steps(
 def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep:
     """Show a fix below a cause's headline, and mark the actions that are for workloads with another cause."""
     fix = _starting_at(cause, fix)
-    step = step_of_fix(fix, answer.cluster)
+    step = step_of_fix(fix)
     if len(fix.steps) < 2 or not cause.entries:
         return step
     others = {entry.workload for entry in answer.blocked} - cause.workloads
@@ -188,11 +188,11 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     return cause.step_comes_first and changed.isdisjoint(setting.object for setting in entry.cause.settings[:1])
 
 
-def _with_own_step(cause: StatedCause, first: StatedCause, fixes: Sequence[FixReport], answer: Answer) -> Statement:
+def _with_own_step(cause: StatedCause, first: StatedCause, fixes: Sequence[FixReport]) -> Statement:
     """Give a further cause its fix, unless the step for the first one removes it too."""
     statement = replace(cause.statement, evidence=[*change_sentences(cause.entries), *cause.statement.evidence])
     own_fixes = [fix for fix in _fixes_for(cause, fixes) if not fix.is_workaround]
     if not own_fixes:
         return statement
     is_covered = own_fixes[:1] == _fixes_for(first, fixes)[:1]
-    return replace(statement, step=None if is_covered else step_of_fix(own_fixes[0], answer.cluster))
+    return replace(statement, step=None if is_covered else step_of_fix(own_fixes[0]))

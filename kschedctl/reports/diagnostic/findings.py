@@ -8,18 +8,17 @@ from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
 from kschedctl.reports.diagnostic.model import NextStep, Statement
-from kschedctl.reports.follow_up import with_context
 from kschedctl.reports.grouping import taking_turns
-from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
+from kschedctl.reports.model import BlockedCause, Caveat
 
 
-def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Statement:
+def finding_statement(caveat: Caveat) -> Statement:
     """Word a finding, with its advice."""
     source = caveat.source
     location = f"{source.file}:{source.line}" if source and source.file and source.line else ""
     if location and source and source.template:
         location += f", from {source.template}"
-    step = advised_step(caveat, cluster)
+    step = advised_step(caveat)
     return Statement(
         caveat.reason or caveat.message,
         caveat.evidence,
@@ -29,17 +28,16 @@ def finding_statement(caveat: Caveat, cluster: ClusterSummary | None) -> Stateme
     )
 
 
-def advised_step(source: BlockedCause | Caveat, cluster: ClusterSummary | None) -> NextStep | None:
+def advised_step(source: BlockedCause | Caveat) -> NextStep | None:
     """Return the advice in words of a cause or a finding, if it has any."""
-    step = untested_step(source.next_step, source.commands, cluster)
+    step = untested_step(source.next_step, source.commands)
     return replace(step, failed_test=source.failed_test) if step else None
 
 
-def untested_step(instruction: str, commands: Sequence[str], cluster: ClusterSummary | None) -> NextStep | None:
-    """Return advice that cannot be simulated. Its commands go to the live cluster that was asked about."""
+def untested_step(instruction: str, commands: Sequence[str]) -> NextStep | None:
+    """Return advice that cannot be simulated."""
     if not instruction:
         return None
-    commands = [with_context(command, cluster) for command in commands]
     return NextStep.untested(instruction.removesuffix("."), *commands)
 
 

@@ -12,13 +12,12 @@ from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.sentences import join_names
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED
 
 
 def with_scale_down(
-    subject: ScreenSubject, reports: Sequence[ScaleDownReport], cluster: ClusterSummary, *, is_possible: bool = True
+    subject: ScreenSubject, reports: Sequence[ScaleDownReport], *, is_possible: bool = True
 ) -> ScreenSubject:
     """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
     if not (managed := _managed(reports)):
@@ -42,7 +41,7 @@ def with_scale_down(
     first_node, blocker = groups[0][0]
     if _is_busy(first_node) and is_possible:  # an autoscaler is not expected to remove such a node
         return replace(subject, evidence=[*subject.evidence, *reasons])
-    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node, cluster)
+    step = None if _is_busy(first_node) else scale_down_step(blocker, first_node)
     # The headline has the first reason, so only its nodes are left to say.
     applies_to_all = len({report.node for report, _ in groups[0]}) == len(managed)
     reasons[:1] = [] if applies_to_all else [f"That applies to {_kept_text(groups[0])}."]

@@ -10,8 +10,6 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
-from kschedctl.reports.follow_up import with_context
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.next_step import step_of_fix
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -72,15 +70,15 @@ def is_setting(blocker: ScaleDownReason) -> bool:
     return _step_key(blocker) in _STEPS
 
 
-def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport, cluster: ClusterSummary) -> NextStep | None:
+def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport) -> NextStep | None:
     """Return what lets the autoscaler go on. A kube-system pod that times out needs only patience."""
     if report.fix is not None:
-        return step_of_fix(report.fix, cluster)
+        return step_of_fix(report.fix)
     if report.fix_fails:
         return None
     if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
-    commands = (with_context(shlex.join(words), cluster) for words in _commands(blocker, report.node))
+    commands = map(shlex.join, _commands(blocker, report.node))
     return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *commands)
 
 

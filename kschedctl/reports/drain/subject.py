@@ -84,7 +84,7 @@ def drain_subject(report: Drain, answer: Answer) -> ScreenSubject:
     subject = with_new_nodes_subject(subject, report.cluster)
     # What makes a drain fail matters more than what the autoscaler does.
     is_safe = report.possible and report.verdict != "no"
-    return with_scale_down(subject, report.scale_down, report.cluster) if is_safe else subject
+    return with_scale_down(subject, report.scale_down) if is_safe else subject
 
 
 def _state(report: Drain, entry: Blocked) -> str:

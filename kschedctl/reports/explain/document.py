@@ -47,6 +47,7 @@ from kschedctl.reports.output_media import (
     OutputMedium,
 )
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
+from kschedctl.reports.sentences import other_replicas_blocks
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.scheduler.framework.registry import Registry
@@ -157,7 +158,7 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
 
         yield group_block(group)
     if report.stories:
-        yield from node_detail_blocks(report.stories, report.cluster)
+        yield from node_detail_blocks(report.stories)
         return
     if report.scored:
         yield scores_table(report, registry)
@@ -168,8 +169,11 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: build_reasons_table(report.reasons))
     yield MediaSpecificBlock(BRIEF_MEDIA - DEFAULT_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
+    if report.group is None and report.replicas is None:
+        for block in other_replicas_blocks(report.pod, report.cluster):
+            yield MediaSpecificBlock(NON_DEFAULT_MEDIA, partial(replace, block))
     if report.searched == "fully":
-        yield from fix_sections(report.fixes_for_workload, report.cluster)
+        yield from fix_sections(report.fixes_for_workload)
     yield from _detail_blocks(report)
 
 

@@ -8,7 +8,6 @@ from typing import Annotated
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.diagnostic.paragraphs import edit_lines, step_paragraphs
 from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.stored import workload_fixes
@@ -133,7 +132,7 @@ def _rejection_reasons(decision: Decision, node_row: int) -> Iterator[str]:
         yield from status.reasons
 
 
-def node_detail_blocks(node_details: Sequence[NodeStory], cluster: ClusterSummary) -> Iterator[Block]:
+def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
     """Lay out one section per node."""
     for details in node_details:
         blocks: list[Block] = []
@@ -143,17 +142,17 @@ def node_detail_blocks(node_details: Sequence[NodeStory], cluster: ClusterSummar
             blocks.append(_plugin_scores_table(details))
         if fixes := workload_fixes(details.fixes, details.helps):
             label = "Next step" if details.reasons else "To win"
-            blocks += _step_blocks(fixes, label, cluster)
+            blocks += _step_blocks(fixes, label)
         elif details.reasons:
             blocks.append(FactList.from_pairs([("note", "no low-risk fix was found")]))
         yield Section(details.verdict, blocks)
 
 
-def _step_blocks(fixes: Sequence[FixReport], label: str, cluster: ClusterSummary) -> Iterator[Block]:
+def _step_blocks(fixes: Sequence[FixReport], label: str) -> Iterator[Block]:
     from kschedctl.reports.suggest.next_step import step_of_fix  # only --node needs it
 
     for index, fix in enumerate(fix for fix in fixes if fix.risk != "disruptive"):
-        for paragraph in step_paragraphs(step_of_fix(fix, cluster), "Or" if index else label):
+        for paragraph in step_paragraphs(step_of_fix(fix), "Or" if index else label):
             yield TextLines([str(paragraph)])
             edits = [line for edit in paragraph.edits for line in (edit.location, *edit_lines(edit))]
             if lines := [*edits, *paragraph.commands]:

@@ -45,7 +45,7 @@ def not_started_subject(report: Explanation, state: NotStarted) -> ScreenSubject
     if report.verdict == "unknown" and is_slow_to_start(state):  # its caveat has the cause and the step
         return ScreenSubject(result=f"{name} may still start", question=question)
     words = state.wording or volume_wording(state) or _waiting_wording(report, state)
-    step = untested_step(words.advice, words.commands, report.cluster)
+    step = untested_step(words.advice, words.commands)
     return ScreenSubject(
         result=f"{name} is bound to {state.node} but has not started: {words.reason}",
         question=question,

@@ -46,7 +46,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
         places = [f"{node} ({count})" for node, count in report.running.nodes.items()]
         note_rows.append(("pods now", join_names(places, _MAX_NODE_NAMES)))
     has_all_replicas = report.group is not None or report.replicas is not None
-    note_rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=has_all_replicas)
+    note_rows += pod_notes(report.pod, show_all=show_all, in_group=has_all_replicas)
     return note_rows
 
 

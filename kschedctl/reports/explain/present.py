@@ -61,7 +61,7 @@ def _without_nodes(subject: ScreenSubject, report: Explanation, running: Running
 def _eviction_subject(report: Explanation, eviction: PastEvictionReport) -> ScreenSubject:
     """Say what happened to a pod that no longer runs."""
     words = eviction.wording
-    step = untested_step(words.advice, words.commands, report.cluster)
+    step = untested_step(words.advice, words.commands)
     return ScreenSubject(
         result=words.reason,
         question=f"what became of {report.pod.full_name}",
@@ -92,7 +92,7 @@ def _with_all_replicas(subject: ScreenSubject, report: Explanation, replicas: Re
     step = None
     if (cause := replicas.cause) is not None:
         evidence[:0] = [sentence for sentence in cause.evidence if sentence not in cause.asides][:2]
-        step = None if report.fixes else untested_step(cause.next_step, cause.commands, report.cluster)
+        step = None if report.fixes else untested_step(cause.next_step, cause.commands)
     elif replicas.new_nodes:
         evidence.append("The new nodes are assumed to launch.")
     elif workload.kind == "DaemonSet":
@@ -132,7 +132,7 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     subject = replace(subject, result=f"{state}, and {outcome} if it were {event}", evidence=evidence)
     if (uneven := running.uneven) is not None:
         warning = f"{running_state(running)}, but {uneven.wording.reason}."
-        subject = replace(subject, warnings=[*subject.warnings, warning], steps=_spreading_steps(report, uneven))
+        subject = replace(subject, warnings=[*subject.warnings, warning], steps=_spreading_steps(uneven))
     return with_new_nodes_subject(subject, report.cluster)
 
 
@@ -180,7 +180,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
             result=f"{state}, but {uneven.wording.reason}",
             evidence=uneven.wording.evidence,
             warnings=[*subject.warnings, as_sentence(next_pod)],
-            steps=_spreading_steps(report, uneven),
+            steps=_spreading_steps(uneven),
             is_qualified=True,
         )
     evidence = list(_place_sentences(running, is_simulated=is_simulated))
@@ -238,11 +238,11 @@ def _unready_sentences(running: RunningPods) -> Iterator[str]:
         yield f"{format_names(unready, 2)} {predicate} not ready."
 
 
-def _spreading_steps(report: Explanation, uneven: UnevenPods) -> list[NextStep]:
+def _spreading_steps(uneven: UnevenPods) -> list[NextStep]:
     from kschedctl.reports.suggest.next_step import step_of_fix  # most workloads are even
 
-    edits = [step_of_fix(fix, report.cluster) for fix in uneven.fixes]
-    step = untested_step(uneven.wording.advice, uneven.wording.commands, report.cluster)
+    edits = [step_of_fix(fix) for fix in uneven.fixes]
+    step = untested_step(uneven.wording.advice, uneven.wording.commands)
     if step is None or uneven.restart is None:
         return edits or ([step] if step else [])
     limits = [] if uneven.restart == "passes" else ["That lowers the skew, but may not remove it."]

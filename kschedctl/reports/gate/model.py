@@ -15,6 +15,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
     Blocked,
     Caveat,
+    ClusterSummary,
     SchedulerSummary,
     SimulatedAnswer,
     SourcePlace,
@@ -314,6 +315,10 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
     def failed(self) -> list[ScenarioResult]:
         """Scenarios that ran and failed."""
         return [scenario for scenario in self.scenarios if not scenario.passed and scenario.error is None]
+
+    def all_clusters(self) -> list[ClusterSummary]:
+        """See `Report.all_clusters`."""
+        return [scenario.simulation.cluster for scenario in self.scenarios if scenario.simulation]
 
     @property
     def errors(self) -> list[ScenarioResult]:

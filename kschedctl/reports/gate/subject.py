@@ -50,7 +50,7 @@ def with_gate_diagnostic(
     subject = _subject(report, scenarios, in_repository=in_repository)
     if _drain_leaves_pods_pending(scenarios[0]) and (doubt := next(filter(_can_be_bypassed, answer.caveats), None)):
         # Evictions come before the replacement pods, so what may hold them up leads.
-        statement = finding_statement(doubt, answer.cluster)
+        statement = finding_statement(doubt)
         obstacle = replace(statement, text=f"{statement.text}, and evicted pods would stay pending")
         subject = replace(subject, first_obstacle=obstacle, steps=list(_surge_steps(scenarios[0])))
         answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat != doubt])

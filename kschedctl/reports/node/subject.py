@@ -104,7 +104,7 @@ def _free_text(report: NodeExplanation) -> str:
 
 def _faults(report: NodeExplanation) -> Iterator[Statement]:
     if report.state == "unhealthy" and (fault := report.fault) is not None:
-        yield Statement(fault.message, fault.evidence, untested_step(fault.next_step, fault.commands, report.cluster))
+        yield Statement(fault.message, fault.evidence, untested_step(fault.next_step, fault.commands))
 
 
 def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
@@ -169,7 +169,7 @@ def _with_keeping_setting(
     assert scale_down is not None
     state = f"{report.node.name} {_short_state_text(report)}"
     others = [blocker for blocker in scale_down.blockers if blocker != blocking_reason]
-    step = scale_down_step(blocking_reason, scale_down, report.cluster)
+    step = scale_down_step(blocking_reason, scale_down)
     return replace(
         subject,
         result=f"{state}, and {scale_down.autoscaler} keeps it because {reason_text(blocking_reason)}",

@@ -271,7 +271,7 @@ def _steps(report: CapacityOverview, pool: PoolOverview) -> Iterator[NextStep]:
         selection = f"namespace/{report.namespace}=" if report.namespace else ""
         growth = ["--grow", f"{selection}{limit.percent}%"]
         yield NextStep.untested("If you need more growth, find the nodes", command(["plan"], further_changes=growth))
-    elif (doubt := _loss_doubt(report)) and (step := untested_step(doubt.next_step, doubt.commands, report.cluster)):
+    elif (doubt := _loss_doubt(report)) and (step := untested_step(doubt.next_step, doubt.commands)):
         yield step
 
 

@@ -9,7 +9,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject
 from kschedctl.reports.document import KeyFigure
@@ -164,10 +163,7 @@ def _obstacle_steps(report: NodePlan, obstacle: MoveObstacle) -> list[NextStep]:
         return [NextStep.untested("To replace or remove those nodes, migrate the data of the local volumes first")]
     if obstacle.kind != "not-collected":
         return [NextStep.untested("Resolve that first, and then run this again")]
-    step = untested_step(
-        "Export the volumes, and run this again with -c volumes.yaml", [_EXPORT_VOLUMES], report.cluster
-    )
-    return [step] if step else []
+    return [NextStep.untested("Export the volumes, and run this again with -c volumes.yaml", _EXPORT_VOLUMES)]
 
 
 def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:

@@ -33,7 +33,7 @@ from kschedctl.reports.preempt.charts import build_charts
 from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
-from kschedctl.reports.sentences import equivalent_pod_rows
+from kschedctl.reports.sentences import equivalent_pod_rows, other_replicas_blocks
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
@@ -136,6 +136,8 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
         title = "not a candidate" if report.candidates else "reason"
         yield ReasonsTable.single_group(title, report.no_candidates)
     yield FactList.from_pairs(sentences.notes(report))
+    if not report.resize:
+        yield from other_replicas_blocks(report.pod, report.cluster)
 
 
 def _victims_table(report: Preemption) -> Table:

@@ -268,7 +268,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
         be_verb, pronoun = ("is", "it") if len(victims_keeping_claims) == 1 else ("are", "them")
         note_text = f"{join_names(victims_keeping_claims)} {be_verb} evaluated with the old volumes or devices"
         note_rows.append(("note", f"{note_text}, which may tie {pronoun} to the old node"))
-    note_rows += [] if report.resize else pod_notes(report.pod, report.cluster)
+    note_rows += [] if report.resize else pod_notes(report.pod)
     if report.event and report.outcome not in ("Preempts", "Scheduled"):
         note_rows.append(("event", report.event))
     return note_rows

@@ -10,10 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
 from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.model import NextStep, ShownEdit, StepAction
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.follow_up import with_context
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 
@@ -31,9 +30,9 @@ _ASSUMPTIONS: Final = {
 }
 
 
-def step_of_fix(fix: FixReport, cluster: ClusterSummary | None) -> NextStep:
+def step_of_fix(fix: FixReport) -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested."""
-    actions = [_action(step, cluster) for step in fix.steps]
+    actions = [_action(step) for step in fix.steps]
     limits = list(proof_limits(fix))
     if fix.kinds == [FixKind.UNCORDON]:
         # An alternative is shown without its price, but no test shows whether maintenance is over.
@@ -85,8 +84,8 @@ def _assumes_repair(fix: FixReport) -> bool:
     return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
-def _action(step: RemedyChange, cluster: ClusterSummary | None) -> StepAction:
-    commands = [with_context(command, cluster) for command in (step.further_commands if step.edits else step.commands)]
+def _action(step: RemedyChange) -> StepAction:
+    commands = step.further_commands if step.edits else step.commands
     return StepAction(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
 
 
@@ -103,7 +102,7 @@ def _price(step: RemedyChange) -> Iterator[str]:
     if step.consequence:
         yield as_sentence(step.consequence)
     if step.further_commands:
-        yield _order_of_work(step.further_commands)
+        yield _order_of_work([with_context(command, None) for command in step.further_commands])
     if any(edit.template for edit in step.edits):
         yield "Make the edit in the Helm chart or its values."
     if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):

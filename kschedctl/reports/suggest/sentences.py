@@ -8,17 +8,16 @@ from kschedctl.objects.json_patch import describe_operation
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.diagnostic.paragraphs import edit_lines
 from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.next_step import step_of_fix
 
 _MAX_NAMES = 3
 
 
-def fix_sections(fixes: Sequence[FixReport], cluster: ClusterSummary | None = None) -> Iterator[Block]:
+def fix_sections(fixes: Sequence[FixReport]) -> Iterator[Block]:
     """Yield a section for each fix, with its consequence and commands."""
     for fix_number, fix in enumerate(fixes, 1):
-        step = step_of_fix(fix, cluster)
+        step = step_of_fix(fix)
         (action,) = step.actions
         placement = fix.placement
         assert placement is not None

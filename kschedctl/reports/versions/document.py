@@ -248,7 +248,7 @@ def _scale_up_blocks(report: Report) -> list[Block]:
 
 
 def _header_line(versions: Sequence[str], cluster: ClusterSummary) -> str:
-    return f"kube-scheduler {' and '.join(versions)}, {', '.join(cluster.source)}"
+    return f"kube-scheduler {' and '.join(versions)}, {cluster.title}"
 
 
 def _api_rows(api_differences: Sequence[ApiChange]) -> list[tuple[str, str]]:

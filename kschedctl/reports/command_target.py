@@ -1,0 +1,75 @@
+"""Point the commands of a report at the live cluster that it is about, in the same way for every format.
+
+Causes, findings and fixes build their commands without a cluster, and keep them apart from their sentences, in fields
+named `commands`. Only this module adds the context and the kubeconfig.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable
+from operator import is_
+from typing import Any, Final, TypeVar, cast
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.reports.model import ClusterSummary, Report
+
+_Part = TypeVar("_Part")
+_COMMAND_FIELDS: Final = ("command", "commands", "further_commands")
+_QUOTED: Final = r"""'[^']*'|"[^"]*\""""
+_WORD: Final = rf"""(?:{_QUOTED}|[^\s'"])++"""
+# A quoted argument matches as a whole, so that nothing inside it is taken for a command or an option.
+_KUBECTL: Final = re.compile(
+    rf"{_QUOTED}|(?P<kubectl>(?:^|(?<=[|&;] )|(?<=\$\())kubectl(?: --(?:context|kubeconfig) {_WORD})*+ )"
+)
+_KUBECONFIG: Final = re.compile(rf"{_QUOTED}|(?P<option> --kubeconfig {_WORD})")
+
+
+def with_context(command: str, cluster: ClusterSummary | None) -> str:
+    """Point each kubectl of a command line at a live cluster. Without one, remove the options that would do so."""
+    kubectl = shlex.join(["kubectl", *(cluster.live_options if cluster else ())])
+    return _KUBECTL.sub(lambda match: f"{kubectl} " if match["kubectl"] else match[0], command)
+
+
+def live_cluster(report: object) -> ClusterSummary | None:
+    """Return the live cluster that a report is about, if any. One run reads at most one."""
+    clusters = report.all_clusters() if isinstance(report, Report) else ()
+    return next((cluster for cluster in clusters if cluster.live_options), None)
+
+
+def addressed(part: _Part, cluster: ClusterSummary | None) -> _Part:
+    """Return a report or a diagnostic whose commands go to a cluster, if that was read live."""
+    if cluster is None or not cluster.live_options:
+        return part
+    return cast(_Part, _rewritten(part, lambda command: with_context(command, cluster), {}))
+
+
+def for_other_readers(part: _Part) -> _Part:
+    """Leave the kubeconfig out of a report or a document. Its path is of no use in a comment, and may be private."""
+
+    def without_kubeconfig(command: str) -> str:
+        return _KUBECONFIG.sub(lambda match: "" if match["option"] else match[0], command)
+
+    return cast(_Part, _rewritten(part, without_kubeconfig, {"kubeconfig": None}))
+
+
+def _rewritten(
+    part: Any, rewrite: Callable[[str], str], cluster_fields: dict[str, None], is_command: bool = False
+) -> Any:
+    """Rewrite the commands anywhere in a part, and set some fields of its clusters. Copy only what changes."""
+    if isinstance(part, str):
+        return rewrite(part) if is_command else part
+    if type(part) in (list, tuple):
+        items = [_rewritten(item, rewrite, cluster_fields, is_command) for item in part]
+        return part if all(map(is_, items, part)) else type(part)(items)
+    if not isinstance(part, Struct):
+        return part
+    changed = dict(cluster_fields) if isinstance(part, ClusterSummary) else {}
+    for name in part.__struct_fields__:
+        old = getattr(part, name)
+        if (new := _rewritten(old, rewrite, cluster_fields, name in _COMMAND_FIELDS)) is not old:
+            changed[name] = new
+    return replace(part, **changed) if changed else part
