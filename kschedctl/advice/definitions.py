@@ -25,7 +25,7 @@ from kschedctl.objects.json_patch import (
     value_at,
 )
 from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.loss import Loss
+from kschedctl.objects.loss import ChangeLoss
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -71,7 +71,7 @@ class Definitions(Struct, frozen=True, dict=True):
     """Checks the changes of a fix as the API server would. Without it, all changes count as admitted."""
 
     @cached_property
-    def known_losses(self) -> dict[str, frozenset[Loss]]:
+    def known_losses(self) -> dict[str, frozenset[ChangeLoss]]:
         """The cache of `losses.losses_of`, since the search and the report ask about the same changes."""
         return {}
 

@@ -24,7 +24,7 @@ from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.loss import Loss, LossKind
+from kschedctl.objects.loss import ChangeLoss, LossKind
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import join_sentences
@@ -101,7 +101,7 @@ def judged(
         harms.append((Harm.POLICY, ""))
         # A sandbox is worth more than the capacity that its overhead takes.
         saves_overhead = any(runtime_class.overhead for runtime_class in dropped_classes)
-        losses.update(Loss(LossKind.SANDBOX, runtime_class.name) for runtime_class in dropped_classes)
+        losses.update(ChangeLoss(LossKind.SANDBOX, runtime_class.name) for runtime_class in dropped_classes)
         step = replace(step, risk=Risk.DISRUPTIVE if saves_overhead else step.risk)
     # Returning a workload to the nodes or volumes that it had before is no harm.
     restores_earlier_value = any(field.source for field in step.evidence)
@@ -112,7 +112,7 @@ def judged(
             harms += _new_storage(new_pods, changes, trial.api_state)
             if abandoned := set(_abandoned_volumes(pod, new_pods, changes, trial)):
                 deleted = {loss.volume for loss in losses}
-                losses.update(Loss(LossKind.VOLUME, volume) for volume in abandoned - deleted)
+                losses.update(ChangeLoss(LossKind.VOLUME, volume) for volume in abandoned - deleted)
                 harms.append((Harm.DATA, ""))
                 step = replace(step, risk=Risk.DISRUPTIVE)
     if not harms:

@@ -11,7 +11,7 @@ from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix
 from kschedctl.causes.steps.kinds import Risk
 from kschedctl.causes.steps.step import ChangeStep, changes_of
-from kschedctl.objects.loss import Loss
+from kschedctl.objects.loss import ChangeLoss
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.losses import losses_of_changes
 from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, reference_key, with_patches
@@ -26,7 +26,7 @@ def with_losses(fix: Fix) -> Fix:
         return replace(fix, combined_fixes=parts, steps=tuple(step for part in parts for step in part.steps))
     assert fix.definitions is not None
     steps: list[ChangeStep] = []
-    earlier_losses = frozenset[Loss]()
+    earlier_losses = frozenset[ChangeLoss]()
     for step in fix.steps:
         losses = losses_of(changes_of([*steps, step]), fix.definitions, fix.verification.victims)
         own_losses = step.losses | (losses - earlier_losses)
@@ -36,7 +36,9 @@ def with_losses(fix: Fix) -> Fix:
     return replace(fix, steps=tuple(steps))
 
 
-def losses_of(changes: Sequence[Change], definitions: Definitions, victims: Iterable[str] = ()) -> frozenset[Loss]:
+def losses_of(
+    changes: Sequence[Change], definitions: Definitions, victims: Iterable[str] = ()
+) -> frozenset[ChangeLoss]:
     """Return what some changes lose, with the preemption of the `victims` that they lead to.
 
     What the user's manifests would lose without the changes does not count.
@@ -48,7 +50,7 @@ def losses_of(changes: Sequence[Change], definitions: Definitions, victims: Iter
     return definitions.known_losses[key]
 
 
-def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> frozenset[Loss]:
+def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> frozenset[ChangeLoss]:
     admission = definitions.admission
     session = admission.session if admission else None
     namespaces = {target.namespace for target in filter(None, map(change_target, changes))}

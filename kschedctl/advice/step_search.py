@@ -17,13 +17,15 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps, refused_workloads
+from kschedctl.advice.definitions import change_target
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.harms import gives_way, judged
 from kschedctl.advice.losses import losses_of
 from kschedctl.advice.question import FailedSimulation, Failures
 from kschedctl.advice.trials import RUNS_FOR_ORDERS, Trials
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of, highest_risk
+from kschedctl.whatif.simulate import SimulationResult
 
 _MAX_ROUNDS: Final = 12
 
@@ -180,15 +182,13 @@ def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, a
     objects_before = trials.result(question, before.steps).api_state
     result_after = trials.result(question, after.steps)
     first_pod_by_workload = {pod.workload: pod.pod for pod in reversed(before.pods)}
-    victims = {victim.victim for victim in result_after.evictions} - {
-        victim.victim for victim in objects_before.evictions
-    }
     definitions = trials.question.definitions
     changes = changes_of(after.steps[: -len(new_steps)])
     known_losses = losses_of(changes, definitions)
     rated_steps = []
     for step in new_steps:
         changes += step.changes
+        victims = _victims(step, result_after) - {eviction.victim for eviction in objects_before.evictions}
         losses = losses_of(changes, definitions, sorted(victims)) - known_losses
         known_losses |= losses
         step = replace(step, losses=step.losses | losses)
@@ -197,6 +197,13 @@ def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, a
         else:
             rated_steps.append(judged(step, step.changes, first_pod_by_workload, objects_before, result_after))
     return tuple(rated_steps)
+
+
+def _victims(step: ChangeStep, result: SimulationResult) -> set[str]:
+    """Return the pods that are preempted by the workloads which a step changes. Others are the user's own doing."""
+    targets = filter(None, map(change_target, step.changes))
+    changed = {(target.kind, target.namespace, target.name) for target in targets}
+    return {victim for pod in result.tasks if pod.victims and pod.workload in changed for victim in pod.victims}
 
 
 def fails_only_at_admission(trials: Trials, failures: Failures) -> bool:

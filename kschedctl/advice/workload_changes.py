@@ -351,8 +351,6 @@ def deletion_clause(changes: Sequence[Change]) -> str:
 
 
 def _eviction_outcome(displacement: PodDisplacement) -> str:
-    if not displacement.is_recreated:
-        return "is not recreated"
     if displacement.target_node:
         return f"restarts on {displacement.target_node}"
     return "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
@@ -364,7 +362,7 @@ def _displacement_clauses(fix: CandidateFix) -> Iterator[str]:
     edits = (edit for step in fix.steps if step.kind in (FixKind.MOVE, FixKind.EVICT) for edit in step.edits)
     evicted = {f"{edit.target.namespace}/{edit.target.name}" for edit in edits if isinstance(edit, PodEviction)}
     for displacement in result.evicted_pods:
-        if displacement.pod in evicted:
+        if displacement.pod in evicted and displacement.is_recreated:  # The others are losses.
             _, _, pod_name = displacement.pod.rpartition("/")
             yield f"pod {pod_name} {_eviction_outcome(displacement)}"
     if result.victims:

@@ -33,14 +33,14 @@ _WORDS: Final = {
     LossKind.CLAIM: ("a PVC", "{} would be deleted, but not the data", "PVC"),
     LossKind.VOLUME: ("the volume's data", "it no longer has the data in {}", "PV"),
     LossKind.SANDBOX: ("any sandbox that the RuntimeClass provides", "", ""),
-    LossKind.POD: ("a pod that nothing recreates", "{} would be gone", "pod"),
+    LossKind.POD: ("a pod that nothing recreates", "{} would not be recreated", "pod"),
     LossKind.JOB_PROGRESS: ("the Job's progress", "{} would be interrupted", "Job"),
     LossKind.OUTAGE: ("an outage", "every ready pod of {} would stop", ""),
 }
 """For each kind: what completes "At the cost of", the clause that names the objects, and their noun."""
 
 
-class Loss(ReportObject, frozen=True):
+class ChangeLoss(ReportObject, frozen=True):
     """Data, work or availability that a change gives up."""
 
     kind: Annotated[LossKind, doc("What is lost.")]
@@ -54,18 +54,18 @@ class Loss(ReportObject, frozen=True):
         return self.kind in (LossKind.DATA, LossKind.POSSIBLE_DATA)
 
 
-def worst_first(losses: Iterable[Loss]) -> list[Loss]:
+def worst_first(losses: Iterable[ChangeLoss]) -> list[ChangeLoss]:
     """Sort losses by kind and name."""
     return sorted(losses, key=lambda loss: (list(LossKind).index(loss.kind), loss.name, loss.reason))
 
 
-def at_the_cost_of(losses: Iterable[Loss], instruction: str) -> str:
+def at_the_cost_of(losses: Iterable[ChangeLoss], instruction: str) -> str:
     """Put the losses first, so that no one acts on an instruction without having read them."""
     costs = dict.fromkeys(_WORDS[loss.kind][0] for loss in worst_first(losses))
     return f"At the cost of {' and '.join(costs)}, {lower_first(instruction)}" if costs else instruction
 
 
-def loss_clauses(losses: Iterable[Loss]) -> Iterator[str]:
+def loss_clauses(losses: Iterable[ChangeLoss]) -> Iterator[str]:
     """Name what is lost, in one clause for each kind and reason."""
     groups = group_pairs(((loss.kind, loss.reason), loss.name) for loss in worst_first(losses))
     for (kind, reason), names in groups.items():
@@ -79,13 +79,13 @@ def _listed(noun: str, names: Sequence[str]) -> str:
     return f"{noun}{'s' if names[1:] else ''} {text}" if noun else text
 
 
-def safeguard(losses: Iterable[Loss]) -> str:
+def safeguard(losses: Iterable[ChangeLoss]) -> str:
     """Return the instruction that keeps the data, or an empty string if no data is at risk."""
     volumes = [loss.volume for loss in worst_first(losses) if loss.destroys_data]
     names = _listed("PV", volumes) if all(volumes) else "each PV"
     return f"To keep the data, first set the reclaim policy of {names} to Retain" if volumes else ""
 
 
-def loss_sentences(losses: Collection[Loss]) -> list[str]:
+def loss_sentences(losses: Collection[ChangeLoss]) -> list[str]:
     """Say what is lost, and how to keep the data."""
     return [as_sentence(clause) for clause in (*loss_clauses(losses), safeguard(losses)) if clause]

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.objects.loss import Loss, LossKind, worst_first
+from kschedctl.objects.loss import ChangeLoss, LossKind, worst_first
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, PassingDrain
 from kschedctl.simulation.losses import lost_claims, lost_work
@@ -48,10 +48,10 @@ def with_passing_flags(
     return report
 
 
-def _losses(result: DrainSimulation, trial: Drain) -> list[Loss]:
+def _losses(result: DrainSimulation, trial: Drain) -> list[ChangeLoss]:
     """Return what the drain loses once it passes. Only the `trial` shows which pods stop at the same time."""
     state = result.api_state
-    outages = (Loss(LossKind.OUTAGE, short_name(outage.workload)) for outage in trial.outages)
+    outages = (ChangeLoss(LossKind.OUTAGE, short_name(outage.workload)) for outage in trial.outages)
     return worst_first(
         {*lost_claims(state, result.leaving_pods), *lost_work(state.loaded, result.leaving_pods), *outages}
     )

@@ -132,6 +132,11 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
         return prominence_of(self.code)
 
     @property
+    def is_loss(self) -> bool:
+        """Whether it is a note on what the user's own change destroys, which every view shows."""
+        return self.prominence is Prominence.ALWAYS
+
+    @property
     def blames_changes(self) -> bool:
         """Whether its `settings` are the changes that `--since` has found to block a workload."""
         return bool(self.settings) and self.prominence is Prominence.REQUESTED

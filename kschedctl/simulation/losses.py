@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.loss import Loss, LossKind
+from kschedctl.objects.loss import ChangeLoss, LossKind
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
@@ -27,7 +27,7 @@ _UNKNOWN_POLICY: Final = "this snapshot is too old to show the StatefulSet's ret
 _LOSS_BY_RECLAIM_POLICY: Final = {"Retain": LossKind.CLAIM, "Delete": LossKind.DATA, "Recycle": LossKind.DATA}
 
 
-def lost_claims(state: ApiState, leaving: Iterable[Pod] = ()) -> Iterator[Loss]:
+def lost_claims(state: ApiState, leaving: Iterable[Pod] = ()) -> Iterator[ChangeLoss]:
     """Yield the bound PVCs that are deleted once the `leaving` pods have stopped too."""
     loaded = state.loaded
     stopped = state.stopped_pods | {pod_key(pod): pod for pod in leaving}
@@ -38,13 +38,13 @@ def lost_claims(state: ApiState, leaving: Iterable[Pod] = ()) -> Iterator[Loss]:
     for (namespace, name), reason in reasons.items():
         claim = loaded.find(PersistentVolumeClaim, name, namespace)
         if claim is None:  # The input lacks the PVC of a running pod.
-            yield Loss(LossKind.POSSIBLE_DATA, f"{namespace}/{name}", reason)
+            yield ChangeLoss(LossKind.POSSIBLE_DATA, f"{namespace}/{name}", reason)
         elif claim.spec.volume_name and claim.status.phase not in ("Pending", "Lost"):
             volume_name = claim.spec.volume_name
             volume = state.find(PersistentVolume, volume_name) or loaded.find(PersistentVolume, volume_name)
             policy = volume.spec.persistent_volume_reclaim_policy if volume and reason != _UNKNOWN_POLICY else ""
             kind = _LOSS_BY_RECLAIM_POLICY.get(policy, LossKind.POSSIBLE_DATA)
-            yield Loss(kind, claim.full_name, reason, volume_name)
+            yield ChangeLoss(kind, claim.full_name, reason, volume_name)
 
 
 def _deletion_reason(claim: PersistentVolumeClaim, state: ApiState, stopped: Mapping[Key, Pod]) -> str | None:
@@ -115,24 +115,24 @@ def _predates_policies(state: ApiState) -> bool:
     return any(release < _FIRST_RELEASE_WITH_POLICIES for release in filter(None, map(writer_release, headers)))
 
 
-def lost_work(store: Store, stopped: Iterable[Pod]) -> Iterator[Loss]:
+def lost_work(store: Store, stopped: Iterable[Pod]) -> Iterator[ChangeLoss]:
     """Yield the bare pods among some pods that stop, and the Jobs of the others."""
     for pod in stopped:
         if _is_on_working_node(store, pod) and not (pod.is_terminating or pod.is_terminal):
             owner = pod.metadata.controller
             if owner is None:
-                yield Loss(LossKind.POD, pod.full_name)
+                yield ChangeLoss(LossKind.POD, pod.full_name)
             elif owner.kind == "Job":
-                yield Loss(LossKind.JOB_PROGRESS, f"{pod.namespace}/{owner.name}")
+                yield ChangeLoss(LossKind.JOB_PROGRESS, f"{pod.namespace}/{owner.name}")
 
 
-def outages(store: Store, stopped: Mapping[Key, Pod]) -> Iterator[Loss]:
+def outages(store: Store, stopped: Mapping[Key, Pod]) -> Iterator[ChangeLoss]:
     """Yield the workloads that have no ready pod if some pods stop at the same time."""
     served = (pod for pod in stopped.values() if (owner := pod.metadata.controller) and owner.kind != "Job")
     for workload in set(map(store.workload_of, served)):
         pods = running_pods(store, workload)
         if pods and all(pod_key(pod) in stopped for pod in pods):
-            yield Loss(LossKind.OUTAGE, workload.full_name)
+            yield ChangeLoss(LossKind.OUTAGE, workload.full_name)
 
 
 def running_pods(store: Store, workload: WorkloadKey) -> list[Pod]:

@@ -49,7 +49,8 @@ def test_new_node_precedes_deleting_a_deadlocked_job():
     kind = REPORT_KINDS[data["kind"]]
     first, second, *_ = kind.document(msgspec.convert(data, kind.type())).diagnostic.steps
     assert first.proof
-    assert second.actions[0].commands[0].startswith("kubectl delete")
+    assert second.actions[0].instruction.startswith("Delete")
+    assert not second.actions[0].commands
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import importlib
 import pkgutil
+import re
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from tests.gallery.terminal import COLUMNS, ROWS, screen_of
 from tests.support import block_cases, check_cases
 
 SCREENS = Path(__file__).parent / "screens"
+DELETES = re.compile(r"kubectl (delete|replace|rollout (restart|undo)|drain(?!.*--dry-run)) |/eviction|NoExecute$")
 ABSTRACT_CAUSES = {"ComparisonCause", "InputOmission", "WaitsForPod"}
 UNREPORTED_CODES = {CauseCode.RESIZE}
 """A refused resize is reported as `unschedulable`. Its screen is that of `StageCause`."""
@@ -87,6 +89,8 @@ def test_screen_shows_its_code_and_fits_a_terminal(name, class_by_reason, golden
     shown = shown_names(screen, class_by_reason)
     assert expected <= shown, f"{name} shows only {shown}"
     assert screen.row_count <= ROWS
+    untested = (part for part in worded_parts(screen.report) if not part.get("nextStepTested"))
+    assert not [command for part in untested for command in part.get("commands", ()) if DELETES.search(command)]
 
 
 def subclass_names(base):

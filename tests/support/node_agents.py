@@ -30,7 +30,7 @@ def sync(plane, csi_driver=CSI_DRIVER) -> bool:
     worked = False
     for pod in plane.items("/api/v1/pods"):
         if pod["spec"].get("nodeName") in nodes and (is_terminating(pod) or pod["status"]["phase"] == "Pending"):
-            (_stop_pod if is_terminating(pod) else _start_pod)(plane, pod)
+            (_stop_pod if is_terminating(pod) else start_pod)(plane, pod)
             worked = True
     for claim in plane.items("/api/v1/persistentvolumeclaims"):
         node = claim["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
@@ -53,7 +53,7 @@ def _stop_pod(plane, pod):
     remove_pod(plane, pod)
 
 
-def _start_pod(plane, pod):
+def start_pod(plane, pod):
     started = pod["metadata"]["creationTimestamp"]
     ready = all(container["image"] != UNREADY_IMAGE for container in pod["spec"]["containers"])
     readiness = {"type": "Ready", "status": str(ready), "lastTransitionTime": started}

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from itertools import dropwhile, takewhile
 from pathlib import Path
 
+from kschedctl.objects.json_patch import apply_patch, value_at
+
 _LOCATION = re.compile(r"(?P<file>\S+):(?P<first>\d+)(?:-(?P<last>\d+))?(?:, .*)?")
 _COMMAND_STARTS = ("kubectl ", "kschedctl ", "printf ", "saved=", "revision=")
 
@@ -62,6 +64,16 @@ def make_edits(edits: list[PrintedEdit]) -> None:
         else:
             lines[start:end] = [_indentation(old_text) + new for new in edit.added]
         Path(edit.file).write_text("\n".join(lines) + "\n")
+
+
+def apply_printed_patch(document, operations):
+    """Apply a JSON Patch, and require that its `test` operations hold."""
+    for operation in operations:
+        if operation["op"] == "test":
+            assert value_at(document, operation["path"]) == operation["value"]
+        else:
+            document = apply_patch(document, [operation])
+    return document
 
 
 def _indentation(line):

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
-from kschedctl.objects.loss import Loss, LossKind
+from kschedctl.objects.loss import ChangeLoss, LossKind
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -47,7 +47,7 @@ class StepDescription(Struct, frozen=True, kw_only=True):
     text: str = ""
     risk: Risk | None = None
     consequence: str = ""
-    losses: frozenset[Loss] = frozenset()
+    losses: frozenset[ChangeLoss] = frozenset()
     harms: frozenset[Harm] = frozenset()
     is_assumed: bool = False
     is_last_resort: bool = False

@@ -31,7 +31,7 @@ def with_diagnostic(
     doubts = ranked_doubts(answer.caveats)
     unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
     notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat.is_open)]
-    losses = [note for note in notes if note.prominence is Prominence.ALWAYS]
+    losses = [note for note in notes if note.is_loss]
     notes = [note for note in notes if note not in losses]
     is_void = any(doubt.voids_pass for doubt in doubts) and not subject.allows_for_missing_pods
     if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.loss import Loss
+from kschedctl.objects.loss import ChangeLoss
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
@@ -113,7 +113,7 @@ class PassingDrain(ReportObject, frozen=True, kw_only=True):
     added_flags: Annotated[list[str], doc("The flags that the question lacks, such as --force.")]
     command: Annotated[str, doc("The whole kubectl command.")]
     leaves_pods_pending: Annotated[bool, doc("Whether pods then wait until the only node is uncordoned.")] = False
-    losses: Annotated[list[Loss], doc("What that drain gives up, the worst first.")] = []
+    losses: Annotated[list[ChangeLoss], doc("What that drain gives up, the worst first.")] = []
 
 
 class Drain(DiagnosedReport, frozen=True, kw_only=True):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
-from kschedctl.objects.phrases import lower_first, nodes_phrase, plural
+from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
@@ -166,7 +166,7 @@ def _passing_step(passing: PassingDrain, nodes: Sequence[str]) -> NextStep:
     flags = passing.added_flags
     instruction = f"Drain with {' '.join(flags)}"
     if "--delete-emptydir-data" in flags:
-        instruction = f"If the emptyDir data may be lost, {lower_first(instruction)}"
+        instruction += " if the emptyDir data may be lost"
     other_losses = [loss for loss in passing.losses if not loss.volume]
     price = loss_sentences(other_losses)
     if "--disable-eviction" in flags and other_losses == passing.losses:

@@ -246,6 +246,8 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     def has_no_effect(self) -> bool:
         """Whether the change is known to leave everything that scheduling reads as it is."""
         impact = self.impact
+        if any(caveat.is_loss for caveat in self.caveats):
+            return False
         if self.simulation is not None and self.simulation.changes and self.simulation.removed:
             return False  # a workload that is deleted and created again ends as it began, but loses all its pods
         return impact is not None and not (

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
@@ -32,7 +31,7 @@ def node_answer(report: NodeExplanation) -> Answer:
     losses = (
         replace(caveat, message=f"in a drain, {caveat.message}")
         for caveat in report.drain.cluster.caveats
-        if caveat.prominence is Prominence.ALWAYS and caveat not in answer.caveats
+        if caveat.is_loss and caveat not in answer.caveats
     )
     return replace(answer, caveats=[*answer.caveats, *losses])
 

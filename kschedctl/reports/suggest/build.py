@@ -22,7 +22,7 @@ from kschedctl.causes.steps.step import ChangeStep, changes_of, highest_risk
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.loss import Loss, at_the_cost_of, loss_sentences, worst_first
+from kschedctl.objects.loss import ChangeLoss, at_the_cost_of, loss_sentences, worst_first
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, join_sentences, lower_first
@@ -236,7 +236,7 @@ def _instruction(steps: Sequence[ChangeStep]) -> str:
     return at_the_cost_of(_losses(steps), steps[0].text)
 
 
-def _losses(steps: Sequence[ChangeStep]) -> list[Loss]:
+def _losses(steps: Sequence[ChangeStep]) -> list[ChangeLoss]:
     return worst_first({loss for step in steps for loss in step.losses})
 
 

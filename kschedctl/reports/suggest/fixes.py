@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import FixScope, Proof
 from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
-from kschedctl.objects.loss import Loss
+from kschedctl.objects.loss import ChangeLoss
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
@@ -67,7 +67,7 @@ class RemedyChange(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[RemedyNodes], doc("The nodes that it adds.")] = []
     edits: Annotated[list[ManifestEdit], doc("The edits of manifests that make it.")] = []
     further_commands: Annotated[list[str], doc("If it has `edits`: the commands that are needed as well.")] = []
-    losses: Annotated[list[Loss], doc("What it gives up, the worst first.")] = []
+    losses: Annotated[list[ChangeLoss], doc("What it gives up, the worst first.")] = []
 
 
 class FixPlacement(ReportObject, frozen=True, kw_only=True):
@@ -118,7 +118,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         return counts_new_nodes and all(step.kind != "autoscale" for step in self.steps)
 
     @property
-    def losses(self) -> list[Loss]:
+    def losses(self) -> list[ChangeLoss]:
         """What its steps give up."""
         return [loss for step in self.steps for loss in step.losses]
 

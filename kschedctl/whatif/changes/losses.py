@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.loss import Loss, at_the_cost_of, loss_sentences
+from kschedctl.objects.loss import ChangeLoss, at_the_cost_of, loss_sentences
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
@@ -40,7 +40,7 @@ def losses_of_changes(
     manifests: Sequence[TopLevel] = (),
     restarted: Iterable[WorkloadKey] = (),
     session: Session | None = None,
-) -> frozenset[Loss]:
+) -> frozenset[ChangeLoss]:
     """Return what is lost by applying manifests, making changes and then restarting some workloads.
 
     `namespaces` are those of the changed objects. The empty one, of a cluster-scoped object, stands for all.
@@ -74,7 +74,7 @@ def losses_of_changes(
     )
 
 
-def losses_of_restart(cluster: Store, workload: WorkloadKey, *changes: Change) -> frozenset[Loss]:
+def losses_of_restart(cluster: Store, workload: WorkloadKey, *changes: Change) -> frozenset[ChangeLoss]:
     """Return what a rollout of a workload loses, as after an edit of its pod template."""
     return losses_of_changes(cluster, {workload.namespace}, changes, restarted=[workload])
 

@@ -1,0 +1,59 @@
+"""Every printed command names the cluster that was read. Formats for CI name only its context."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from kschedctl.reports.command_target import for_other_readers, with_context
+from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.model import ClusterSummary
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.input_files import write_list
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+
+@pytest.fixture
+def question(kubeconfig, monkeypatch):
+    """The options for two workloads whose namespace must be created."""
+    monkeypatch.setenv("COLUMNS", "1000")
+    workloads = [m.workload("Deployment", name, m.pod_spec(1), "orchard") for name in ("web", "api")]
+    return "-f", write_list("release.json", workloads), "--kubeconfig", str(kubeconfig)
+
+
+def options_of_commands(text):
+    return set(re.findall(r"kubectl ((?:--\S+ \S+ )*)(?:create|get|patch) ", text))
+
+
+@pytest.mark.parametrize("command", ["explain", "gate"])
+@pytest.mark.parametrize("output", ["table", "json", "html"])
+def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
+    result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)
+    assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}
+
+
+def test_formats_for_ci_have_only_the_context(question, kubeconfig):
+    Path("report.json").write_text(cli.run("gate", *question, "-o", "json").stdout)
+    for output in ("markdown", "github", "sarif", "junit"):
+        text = cli.run("view", "report.json", "-o", output).stdout
+        assert options_of_commands(text) == {"--context admin "}
+        assert str(kubeconfig) not in text
+
+
+@pytest.mark.parametrize(("options", "shown"), [((), "(context admin)"), (("--redact", "names"), "redacted")])
+def test_screen_of_a_snapshot_says_where_its_names_are_from(kubeconfig, options, shown):
+    cli.run("snapshot", "take", "--kubeconfig", str(kubeconfig), "-o", "prod.json", *options)
+    assert shown in cli.run("simulate", "-c", "prod.json", "--no-fixes", exit_codes=cli.ANY_VERDICT).text
+
+
+def test_quoted_text_is_neither_a_command_nor_an_option():
+    counts = {"nodes": 0, "pods": 0, "pending": 0}
+    cluster = ClusterSummary(source=[], taken_at=None, caveats=[], live_context="a", kubeconfig="Jo's file", **counts)
+    arguments = "annotate node n1 'note=x; kubectl --kubeconfig y z'"
+    command = with_context(f"kubectl {arguments}", cluster)
+    assert with_context(command, cluster) == command
+    assert for_other_readers(NextStep.untested("", command)).actions[0].commands == (
+        f"kubectl --context a {arguments}",
+    )
