@@ -14,8 +14,11 @@ from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
+from tests.support import cli
+from tests.support import manifests as m
 from tests.support.builders import node, pod, profile, session
 from tests.support.call_limit import max_calls
+from tests.support.running_workloads import on_nodes
 from tests.support.whatif import controlled, replica, workload
 
 ZONE = "topology.kubernetes.io/zone"
@@ -205,3 +208,14 @@ def test_easy_failures_are_not_simulated():
     simulator = Simulator.attach(session(nodes(40), *(web(f"n{i}", 3, **spread(ZONE)) for i in range(40))))
     with max_calls(40_000):
         assert not list(FailureTolerance(nodes=1).fatal_failures(simulator))
+
+
+@pytest.mark.parametrize("node_count", [2, 12])
+def test_pods_of_a_deleted_node_are_left_to_the_simulation(node_count, in_tmp_path, monkeypatch):
+    cluster = [m.node(f"n{i}") for i in range(node_count)]
+    cluster += on_nodes(m.deployment("web", 2, m.pod_spec(500)), "n0", "deleted")
+
+    report = cli.ask_json("check --no-fixes", cluster).report
+
+    monkeypatch.setattr(SpareNodes, "_pending_priorities", None)
+    assert report["risks"] == cli.ask_json("check --no-fixes", cluster).report["risks"]

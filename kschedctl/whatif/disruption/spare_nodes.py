@@ -179,10 +179,9 @@ class SpareNodes:
         are_ready = all(map(self._simulator.api_state.is_available, pods))
         if self._pending_priorities or not (is_one_revision and are_ready and _ignores_revisions(new_pod.spec)):
             return False
+        if (old := _bound_records(pods, cluster)) is None:
+            return False
         rows = [cluster.nodes.row_of[pod.spec.node_name] for pod in pods]
-        names = {pod.name for pod in pods}
-        on_nodes = (cluster.pods.records[pod_id] for row in set(rows) for pod_id in cluster.usage.pods[row])
-        old = [record for record in on_nodes if record.name in names and record.namespace == new_pod.namespace]
         is_overcommitted = (cluster.usage.requested[rows] > cluster.nodes.allocatable[rows]).any()
         framework = session.scheduler.framework(new_pod.spec.scheduler_name)
         if (
@@ -277,14 +276,9 @@ class SpareNodes:
         self, pods: Sequence[Pod], are_enough: Callable[[Sequence[FeasibleNodes]], bool]
     ) -> list[tuple[Pod, _Replacement]] | None:
         """Return each pod with its replacement, if the proofs apply to all and their feasible nodes `are_enough`."""
-        cluster = self._simulator.session.cluster
-        nodes = {pod.spec.node_name for pod in pods}
-        pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
-        records = map(cluster.pods.records.__getitem__, pod_ids)
-        class_by_pod = {(record.namespace, record.name): record.pod_class for record in records}
-        if not all(pod_key(pod) in class_by_pod for pod in pods):
+        if (records := _bound_records(pods, self._simulator.session.cluster)) is None:
             return None
-        classes = [class_by_pod[pod_key(pod)] for pod in pods]
+        classes = [record.pod_class for record in records]
         kinds = [(own.index, *pod.metadata.annotations.items()) for pod, own in zip(pods, classes, strict=True)]
 
         def may_fit() -> bool:
@@ -428,6 +422,14 @@ class SpareNodes:
                 return False
             self._profiles_that_score.add(spec.scheduler_name)
         return True
+
+
+def _bound_records(pods: Sequence[Pod], cluster: ClusterState) -> list[PodRecord] | None:
+    """Return the record of each pod, or None unless all are on a node. A pod can outlive its Node."""
+    rows = {cluster.nodes.row_of.get(pod.spec.node_name) for pod in pods}
+    records = (cluster.pods.records[pod_id] for row in rows if row is not None for pod_id in cluster.usage.pods[row])
+    by_key = {(record.namespace, record.name): record for record in records}
+    return [by_key[pod_key(pod)] for pod in pods] if all(pod_key(pod) in by_key for pod in pods) else None
 
 
 def _affects_one_node(pod: PodRecord, cluster: ClusterState) -> bool:
