@@ -22,12 +22,12 @@ from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
-from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.json_patch import Operation, to_document, value_at
 from kschedctl.objects.phrases import format_names, join_sentences
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.changes import AddNode, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -45,7 +45,7 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
             for fix, confirmation in _candidates(trials, failures, key):
                 if _is_workaround(trials, failures, key, fix):
                     break
-                if step := _confirmed_step(fix, confirmation):
+                if step := _confirmed_step(fix, confirmation, failures.steps):
                     yield from widened_to_peers(step, key, peers, failures, also_alone=are_few)
                     break
 
@@ -76,7 +76,7 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         for fix, confirmation in sorted(_candidates(trials, failures, key), key=_displaces_pods):
             if fix.steps[0].kind == FixKind.NEW_NODE and not fix.steps[0].is_last_resort:
                 continue  # `node_steps` adds nodes of the existing sizes.
-            if step := _confirmed_step(fix, confirmation):
+            if step := _confirmed_step(fix, confirmation, failures.steps):
                 # A fix for capacity, such as a lower request, is sized for one workload.
                 peers = [] if Trait.CAPACITY in step.kind.traits else same_cause
                 yield from widened_to_peers(step, key, peers, failures, also_alone=True)
@@ -132,9 +132,14 @@ def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tu
     return [(fix, confirmation) for fix in fixes]
 
 
-def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation) -> ChangeStep | None:
+def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation, earlier: Steps) -> ChangeStep | None:
     """Test a candidate and return it as a step, or None if it fails, leaves a replica pending or is disruptive."""
-    fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
+    step = confirmation.step(candidate)
+    # A workload keeps its candidates from round to round, but only new nodes can help a second time.
+    made_changes = [change for change in changes_of(earlier) if not isinstance(change, AddNode)]
+    if step is None or all(change in made_changes for change in step.changes):
+        return None
+    fix = confirmation.confirm(candidate)
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
     return confirmation.step(fix)

@@ -11,7 +11,7 @@ from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
-from tests.support.cases import Case, labeled, parsed, patched, web
+from tests.support.cases import Case, gate, labeled, parsed, patched, web
 from tests.support.failed_launches import QUOTA_ERROR, group_in_backoff, waiting_for_node, zone_outage
 from tests.support.input_files import write_list
 
@@ -38,6 +38,14 @@ def test_first_fix_moves_the_launch_out_of_the_dead_zone(command):
     assert [change["object"]["kind"] for change in fix["changes"][:2]] == ["NodePool", "NodeClaim"]
     assert fix["changes"][0]["patch"][0]["value"] == {"key": m.ZONE, "operator": "NotIn", "values": ["eu-west-1b"]}
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
+
+
+def test_step_that_leaves_another_failure_is_not_repeated():
+    expectations = {"schedulable": "all", "survives": {"zones": 1}}
+
+    report = gate(expectations, zone_outage(), options="--autoscale --scale shop/deploy/web=2").run().report
+
+    assert [change["object"]["kind"] for change in report["fixes"][0]["changes"]].count("NodeClaim") == 1
 
 
 @pytest.mark.parametrize(("zone", "fails"), [("eu-west-1a", False), ("eu-west-1b", True)])
