@@ -25,8 +25,9 @@ _LOW_POD_LIMIT_COST_FACTOR = 0.34
 
 def node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps]:
     """Propose a higher pod limit for one full node, and a device plugin for each resource that no node advertises."""
-    pod_limits = context.cluster.nodes.allowed_pods[node_rows]
-    is_at_pod_limit = (context.rows.pod_count[node_rows] >= pod_limits) & (pod_limits > 0)
+    pod_limits = context.cluster.nodes.allowed_pods
+    node_rows = node_rows[pod_limits[node_rows] > 0]  # no kubelet has reported the resources of the others
+    is_at_pod_limit = context.rows.pod_count[node_rows] >= pod_limits[node_rows]
     for node_row in context.closest_rows(node_rows[is_at_pod_limit], 1).tolist():
         yield (_raise_pod_limit(context, node_row),)
     for resource_name, request in context.requests.items():

@@ -7,12 +7,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_node
 from kschedctl.apiserver.partial_document import PartialDocument
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.field_digests import with_field_digests
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
@@ -93,7 +95,7 @@ def patched_object(
     Raises:
         UsageError: The patch or its result is malformed.
     """
-    document = known_document(old, written)
+    document = known_document(default_node(old) if isinstance(old, Node) else old, written)
     patched = patcher(Original(document, type(old), False, failure))
     try:
         new = decode(patched.new, type(old))
