@@ -11,11 +11,18 @@ from msgspec import Struct
 
 from kschedctl.errors import InputError, InputErrors, KschedError, Place
 from kschedctl.sources.content import Buffer, Input, is_binary, paused_gc
-from kschedctl.sources.json import JsonProblem, JsonText, ListEnvelope, is_json, read_json, syntax_problem
+from kschedctl.sources.json import (
+    JsonProblem,
+    JsonText,
+    ListEnvelope,
+    decode_generic,
+    is_json,
+    read_json,
+    syntax_problem,
+)
 from kschedctl.sources.json_line_numbers import json_line_map
 from kschedctl.sources.misplaced_inputs import TEMPLATE_HINT
 from kschedctl.sources.position import DocumentPosition, LazyJsonLines, LazyListLines, LazyYamlLines
-from kschedctl.sources.untyped_data import TOO_DEEP_MESSAGE, is_too_deep
 
 EMPTY_INPUT_MESSAGE = "the input is empty or contains only comments"
 """The error message for an input with no documents."""
@@ -189,13 +196,10 @@ def raise_all(problems: list[KschedError]) -> None:
 def _decode_generic(json_part: JsonPart, problems: list[KschedError]) -> Document | None:
     """Decode a JSON document to generic data. Report duplicate keys as problems, as in YAML."""
     try:
-        decoded_json = msgspec.json.decode(json_part.text.view)
+        decoded_json = decode_generic(json_part.text.view)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         problem = syntax_problem(error, json_part.text.buffer, json_part.text.start)
         problems.append(InputError(problem.message, place=json_part.position.at_line(problem.line)))
-        return None
-    if is_too_deep(decoded_json):
-        problems.append(InputError(TOO_DEEP_MESSAGE, place=json_part.position.at_line(json_part.text.first_line)))
         return None
     duplicate_keys: list[tuple[int, str]] = []
     json_line_map(bytes(json_part.text.view), json_part.text.first_line, duplicate_keys)

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import Any
 
 import msgspec
 from msgspec import Struct
 
 from kschedctl.sources.content import Buffer, find_utf8_error, text_start
+from kschedctl.sources.untyped_data import is_too_deep
 
 _TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
 _POSITION = re.compile(r"^(?:JSON is malformed: )?(.*?)(?: \(byte (\d+)\))?$")
@@ -125,6 +127,14 @@ def _first_document(json_bytes: memoryview) -> tuple[int, ListEnvelope | None]:
         return end_offset, msgspec.json.decode(json_bytes[:end_offset], type=ListEnvelope)
     except msgspec.ValidationError:
         return end_offset, None
+
+
+def decode_generic(json_bytes: msgspec.Raw | memoryview) -> Any:
+    """Decode JSON to generic data. Raise RecursionError beyond `MAX_DEPTH`, as the decoder does at its own limit."""
+    data = msgspec.json.decode(json_bytes)
+    if is_too_deep(data):
+        raise RecursionError
+    return data
 
 
 def syntax_problem(error: Exception, content: Buffer, start_offset: int = 0) -> JsonProblem:

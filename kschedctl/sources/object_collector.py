@@ -31,7 +31,7 @@ from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
 from kschedctl.sources.document import JsonPart
 from kschedctl.sources.evidence import EVIDENCE_TYPES, with_managed_fields
-from kschedctl.sources.json import JsonText, TypeMeta, syntax_problem
+from kschedctl.sources.json import JsonText, TypeMeta, decode_generic, syntax_problem
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_from_data, item_from_json
 from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, UNTYPED_ITEMS_HINT, is_misplaced, missing_kind_hint
@@ -172,7 +172,7 @@ class ObjectCollector(CollectedObjects):
             if decoder is not None:
                 self.add_object(obj := self._with_digest(decoder.decode(raw_json), raw_json), object_path)
                 if self.check_fields:
-                    raw_object = msgspec.json.decode(raw_json)
+                    raw_object = decode_generic(raw_json)
                     has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(obj, raw_object, raw_json)
                     is_checked = has_repeated_spec and not self.unknown
                     self._attach_source_data(raw_object, object_path, spec_is_checked=is_checked)
@@ -195,7 +195,7 @@ class ObjectCollector(CollectedObjects):
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             pass  # the slow path handles nulls and describes errors
         try:
-            raw_object = msgspec.json.decode(raw_json)
+            raw_object = decode_generic(raw_json)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             self.report_problem(object_path, syntax_problem(error, bytes(raw_json)).message)
         else:
