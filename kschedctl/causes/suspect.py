@@ -129,7 +129,7 @@ def field_label(path: Tokens) -> str:
         if not isinstance(token, str) or token == "spec":
             break
         last_names.insert(0, token)
-    return ".".join(last_names) or field_label(path[:-1])
+    return ".".join(last_names) or (field_label(path[:-1]) if parent is not None else "spec")
 
 
 def value_text(value: object) -> str:

@@ -118,3 +118,7 @@ def test_group_is_at_its_maximum_only_if_it_is_so_today(maximum, is_at_maximum):
 
     cause = report["blocked"][0]["cause"]
     assert (cause["code"], "is at its maximum" in cause["reason"]) == ("NodePool", is_at_maximum)
+
+
+def test_whole_spec_has_a_label():
+    assert field_label(("spec",)) == "spec"
