@@ -1,62 +1,61 @@
 """Keep a failure in the search for fixes from hiding a command's verdict.
 
 If `drain` has found that a node cannot be drained, and the search for a fix then hits a bug, the user still gets that
-result, with a warning that fixes are missing. `best_effort` guards a whole search, and `candidate_errors` one attempt.
+result, with a warning that fixes are missing. `fix_errors` is the guard. `best_effort` applies it to a whole search,
+and `candidate_errors` to one attempt.
 """
 
 from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import wraps
 from typing import ParamSpec, TypeVar
 
-from kschedctl.errors import EndlessError, KschedError, SuggestionWarning, UnsupportedError
+from kschedctl.errors import EndlessError, SuggestionWarning, UnsupportedError
 from kschedctl.workloads.limits import TooManyPodsError
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
-def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
-    """Make a search that fails issue a `SuggestionWarning` and return no suggestions.
+@contextmanager
+def fix_errors() -> Iterator[None]:
+    """Abandon a `with` block that finds, tests or reports fixes if it raises, and issue a `SuggestionWarning`.
 
     Searches change the cluster only inside forks, which the exception has undone by the time it arrives here.
     """
+    try:
+        yield
+    except Exception as error:
+        # The exception's text is omitted because it may quote the input.
+        warnings.warn(
+            f"internal error in the suggestion search ({type(error).__name__}); "
+            "the verdict is not affected, but suggested fixes may be missing",
+            SuggestionWarning,
+            stacklevel=1,
+        )
+
+
+def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
+    """Make a search that fails issue a `SuggestionWarning` and return no suggestions."""
 
     @wraps(suggestion_search)
     def guarded_search(*args: _P.args, **kwargs: _P.kwargs) -> list[_T]:
-        try:
+        with fix_errors():
             return suggestion_search(*args, **kwargs)
-        except Exception as error:
-            # The exception's text is omitted because it may quote the input.
-            warnings.warn(
-                f"internal error in the suggestion search ({type(error).__name__}); "
-                "the verdict is not affected, but suggested fixes are missing",
-                SuggestionWarning,
-                stacklevel=1,
-            )
-            return []
+        return []
 
     return guarded_search
 
 
 @contextmanager
 def candidate_errors() -> Iterator[None]:
-    """Abandon the `with` block that tests one candidate if it raises a `KschedError`, so that the search can go on.
+    """Abandon the `with` block that tests one candidate if it raises, so that the search can go on.
 
-    A candidate that cannot be simulated simply is no fix. Any other `KschedError` means that the search built an
-    invalid change, which is a bug and issues a `SuggestionWarning`.
+    A candidate simply is no fix if the cluster then never settles, grows too large or needs an unsupported feature.
+    Any other error is a bug.
     """
-    try:
+    with fix_errors(), suppress(EndlessError, TooManyPodsError, UnsupportedError):
         yield
-    except (EndlessError, TooManyPodsError, UnsupportedError):
-        pass  # With this candidate, the cluster never settles, grows too large or needs an unsupported feature.
-    except KschedError as error:
-        warnings.warn(
-            f"internal error in the suggestion search ({error.code}): a candidate could not be applied; "
-            "the verdict is not affected, but a fix may be missing",
-            SuggestionWarning,
-            stacklevel=1,
-        )

@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
-from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.proposal_steps import step_of_proposal
@@ -64,10 +64,8 @@ class AdviceTrials(Struct, frozen=True, dict=True):
 
     def run(self, answer: Answer) -> AdviceResults:
         """Test the proposals that none of an answer's fixes has made unnecessary."""
-        return AdviceResults(self._results(answer) if self.cluster.can_ask_again else ())
-
-    @best_effort
-    def _results(self, answer: Answer) -> list[AdviceResult]:
+        if not self.cluster.can_ask_again:
+            return AdviceResults()
         failures = _failures(answer)
         results = []
         for problem, proposals in islice(_untested(answer), _MAX_TESTED):
@@ -77,7 +75,7 @@ class AdviceTrials(Struct, frozen=True, dict=True):
                 with candidate_errors():
                     alternatives += filter(None, [self._test(proposal, problem, others)])
             results += [result for result in alternatives if result.passes] or alternatives[:1]
-        return results
+        return AdviceResults(results)
 
     @cached_property
     def _definitions(self) -> Definitions:

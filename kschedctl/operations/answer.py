@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.best_effort import candidate_errors, fix_errors
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.operations.inspectors import add_causes, inspector
@@ -163,13 +163,14 @@ class DiagnosedQuestion(Generic[ReportT]):
         if self._wants_fixes():
             from kschedctl.reports.compat_keys import with_fixes
 
-            if question.is_answered_by_main or question.ask_again is None:
-                advice = self._advice(prepared)
-                report = advice.with_workload_fixes(report, self.scale_up)
-                fixes = advice.fixes
-            else:
-                fixes = self._fixes_asked_again(prepared, question.ask_again)
-            report = with_fixes(report, fixes) if fixes else report
+            with fix_errors():
+                if question.is_answered_by_main or question.ask_again is None:
+                    advice = self._advice(prepared)
+                    report = advice.with_workload_fixes(report, self.scale_up)
+                    fixes = advice.fixes
+                else:
+                    fixes = self._fixes_asked_again(prepared, question.ask_again)
+                report = with_fixes(report, fixes) if fixes else report
         return self._with_tested_advice(report)
 
     def _with_tested_advice(self, report: ReportT) -> ReportT:
@@ -185,7 +186,9 @@ class DiagnosedQuestion(Generic[ReportT]):
         trials = AdviceTrials(
             prepared.cluster, prepared.release, lambda changes: Answer.of(ask_again(prepared.for_trial_of(changes)))
         )
-        return trials.run(Answer.of(report)).added_to(report)
+        with fix_errors():
+            return trials.run(Answer.of(report)).added_to(report)
+        return report
 
     def _wants_fixes(self) -> bool:
         question = self._question
@@ -204,7 +207,6 @@ class DiagnosedQuestion(Generic[ReportT]):
         question = self._question
         return Advice(prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials)
 
-    @best_effort
     def _fixes_asked_again(
         self, prepared: PreparedSimulation, ask_again: Callable[[PreparedSimulation], DiagnosedReport]
     ) -> list[Fix]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.causes.blocked_cluster import BlockedCluster
@@ -77,7 +78,9 @@ def blocked_cluster(
 def _can_roll_back(cluster: Cluster, workload: WorkloadKey, replica_set: str) -> bool:
     from kschedctl.advice.rollbacks import rollback_completes  # few causes have a rollback
 
-    return rollback_completes(workload, replica_set, cluster.session, cluster.records.store)
+    with fix_errors():
+        return rollback_completes(workload, replica_set, cluster.session, cluster.records.store)
+    return False
 
 
 def _repair_fails(cluster: Cluster, agent: WorkloadKey, repair: Operation) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -43,6 +44,7 @@ class StartFixes:
         self._cluster = cluster
         self._searches_left = _MAX_SEARCHES if cluster.options.fixes else 0
 
+    @best_effort
     def of(self, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
         """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
         if reason.rule not in _FIXABLE_RULES or reason.blocker is None or not self._searches_left:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
@@ -147,7 +148,9 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         return check(changed.with_options(replace(changed.options, fixes=False)), question)
 
     observer.progress("Searching for fixes", 0, None)
-    return with_fixes(report, open_groups, risks, check_with)
+    with fix_errors():
+        return with_fixes(report, open_groups, risks, check_with)
+    return report
 
 
 def _with_unrelated_pods(cluster: Cluster, selects: Selects) -> Cluster:

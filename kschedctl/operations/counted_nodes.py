@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from kschedctl.advice.answers import CommandAnswer, answered
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
@@ -18,6 +19,7 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import WorkloadKey
 
 
+@best_effort
 def node_fixes(
     additions: Sequence[AddNode], helps: Iterable[WorkloadKey], caveats: Sequence[Caveat], cluster: Store
 ) -> list[FixReport]:

@@ -15,6 +15,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.objects.selectors import Selector
@@ -189,4 +190,6 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
     def ask_with(flags: dict[str, bool]) -> Drain:
         return _drain(prepared.for_trial_of(()), replace(question, **flags))
 
-    return with_passing_flags(report, result, question.pod_selector, ask_with)
+    with fix_errors():
+        return with_passing_flags(report, result, question.pod_selector, ask_with)
+    return report

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.steps.costs import COSTS
@@ -187,7 +188,8 @@ def explain_request(
     # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
     is_held = kueue is not None and not kueue.admitted
     if search_limits is not None and not is_held and evaluation_request.cluster.options.fixes:
-        report = _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
+        with fix_errors():
+            report = _with_fixes(report, evaluation_request, rejection, scale_up, search_limits, fix_costs, observer)
     with_fixes = search_limits is not None and evaluation_request.cluster.options.fixes
     report = _with_other_pods(report, evaluation_request, with_fixes=with_fixes)
     if with_fixes and report.has_proposals:

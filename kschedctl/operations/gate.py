@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.observer import SILENT, Observer
@@ -131,7 +132,9 @@ def gate(
         return report
     from kschedctl.operations.gate_fixes import report_with_fixes  # most passes have no advice
 
-    return report_with_fixes(report, runs, [partial(run, scenario) for scenario in scenarios], observer)
+    with fix_errors():
+        return report_with_fixes(report, runs, [partial(run, scenario) for scenario in scenarios], observer)
+    return report
 
 
 def _check_arguments(

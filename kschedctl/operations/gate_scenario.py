@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.fix import Fix
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.errors import KschedError, UsageError
@@ -250,12 +251,15 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note, without_failed_advice
 
         blockers = [caveat for caveat in summary.caveats if caveat.blocks]
-        advice = scenario_advice(
-            baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats
-        )
-        simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
-        fixes = list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
-        blocked = [without_failed_advice(entry, advice) for entry in blocked]
+        with fix_errors():
+            advice = scenario_advice(
+                baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats
+            )
+            simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
+            fixes = (
+                list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
+            )
+            blocked = [without_failed_advice(entry, advice) for entry in blocked]
     return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
 
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
@@ -56,8 +57,6 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     from kschedctl.reports.compat_keys import with_pod_fixes
 
     searches = iter(range(_MAX_SEARCHES))
-    admission = FixAdmission(cluster.session, ManifestSet())
-    definitions = Definitions(ManifestSet(), Store(cluster.objects), admission=admission)
 
     def inspect_and_suggest(decision: Decision) -> object:
         inspection = inspect_decision(decision)
@@ -65,10 +64,14 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
         is_fixable = decision.outcome is Outcome.UNSCHEDULABLE and not decision.group and pod.pod.source
         if not is_fixable or next(searches, None) is None:
             return inspection
-        closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
-        fixes = prepare_pod_search(session, pod, decision, closed_nodes=closed_nodes).run()
-        target = patch_target_for_pod(pod, session.cluster.objects.ownership)
-        return with_pod_fixes(inspection, one_pod_fixes(fixes, target, definitions))
+        with fix_errors():
+            closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
+            fixes = prepare_pod_search(session, pod, decision, closed_nodes=closed_nodes).run()
+            target = patch_target_for_pod(pod, session.cluster.objects.ownership)
+            admission = FixAdmission(cluster.session, ManifestSet())
+            definitions = Definitions(ManifestSet(), Store(cluster.objects), admission=admission)
+            return with_pod_fixes(inspection, one_pod_fixes(fixes, target, definitions))
+        return inspection
 
     return inspect_and_suggest
 

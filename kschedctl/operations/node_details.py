@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.fix import Fix
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
@@ -49,13 +49,16 @@ def selected_node_details(
         first_node, second_node = (_full_name(name, decision) for name in node_selection.versus)
         node_pairs += [(first_node, second_node), (second_node, first_node)]
     node_pairs += [(name, decision.selected_node) for name in matching_node_names]
-    return [
-        _with_fixes(
-            build_node_details(decision, name, compared),
-            _fixes_for_node(evaluation_request, decision, name, fix_costs),
-        )
-        for name, compared in node_pairs
-    ]
+    from kschedctl.reports.compat_keys import with_fixes  # most reports have no node details
+
+    all_details = []
+    for name, compared in node_pairs:
+        details = build_node_details(decision, name, compared)
+        with fix_errors():
+            fixes = _fixes_for_node(evaluation_request, decision, name, fix_costs)
+            details = with_fixes(details, fixes, suggestions_key="helps")
+        all_details.append(details)
+    return all_details
 
 
 def _matching_nodes(node_selection: NodeDetailSelection, decision: Decision) -> Iterator[str]:
@@ -78,13 +81,6 @@ def _full_name(name: str, decision: Decision) -> str:
     return node_name
 
 
-def _with_fixes(details: NodeStory, fixes: Sequence[Fix]) -> NodeStory:
-    from kschedctl.reports.compat_keys import with_fixes  # most reports have no node details
-
-    return with_fixes(details, fixes, suggestions_key="helps")
-
-
-@best_effort
 def _fixes_for_node(
     request: PodEvaluationRequest, decision: Decision, node_name: str, fix_costs: Mapping[str, float]
 ) -> list[Fix]:

@@ -95,6 +95,7 @@ def _fixes_for_all_orders(
     return [(fix, " and ".join(lower_first(step.text) for step in steps))]
 
 
+@best_effort
 def order_fixes(
     repeated: RepeatedQuestion, first: SimulationResult, release: ManifestSet, verdict: VerdictName
 ) -> list[FixReport]:

@@ -37,10 +37,12 @@ def with_tested_advice(
     entries = report.blocked_workloads
     workloads = [] if requests else [entry.workload for entry in entries]
     workloads += (link.waits_for for entry in entries if entry.root for link in entry.root.links)
-    asked = AskedPods(cluster, requests, [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in workloads])
-    if asked.is_too_large:
-        return report
     with candidate_errors():
+        asked = AskedPods(
+            cluster, requests, [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in workloads]
+        )
+        if asked.is_too_large:
+            return report
         unchanged = _answer_with(asked, ())
         trials = AdviceTrials(cluster, asked.release, partial(_answer_with, asked))
         if _is_reproduced(answer, unchanged):

@@ -127,7 +127,6 @@ def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
     return max(replicas, 1 + len(request.equivalent_pods), len(request.gang_candidates)) + nodes // 4
 
 
-@best_effort
 def fixes_for_all(
     cluster: Cluster, requests: Sequence[PodEvaluationRequest], refused: Sequence[WorkloadKey] = ()
 ) -> list[Fix]:

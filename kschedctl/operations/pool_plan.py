@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
@@ -210,7 +211,7 @@ class _PoolPlanner:
             all_tried=search.trials < requirements.max_trials or not search.skipped,
         )
         is_usable = report.possible and report.verdict != "no"
-        return replace(report, fixes=[_fix(best.change, report, pool, planned)] if is_usable else [])
+        return replace(report, fixes=_fixes(best.change, report, pool, planned) if is_usable else [])
 
 
 def _bare_minimum(safe_search: ReplacementSearch, minimum: TypeResult) -> BareMinimum | None:
@@ -365,9 +366,10 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance, present: 
         yield f"All replicas of {format_names([key.full_name for key in workloads], 1)} would share one node"
 
 
-def _fix(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned: SimulationResult) -> FixReport:
+@best_effort
+def _fixes(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned: SimulationResult) -> list[FixReport]:
     consequence = "That restarts the pods of the old nodes." if pool.removed else "No pod moves."
     step = ChangeStep(FixKind.NEW_NODE, action_text(pool), changes=(change,), consequence=consequence)
     is_racing = any(caveat.code == ORDER_DEPENDENT.id for caveat in report.cluster.caveats)
     answer = CommandAnswer(passes=True, depends_on_order=is_racing)
-    return fix_report(answered((step,), (), Definitions(ManifestSet(), planned.api_state.loaded), answer))
+    return [fix_report(answered((step,), (), Definitions(ManifestSet(), planned.api_state.loaded), answer))]

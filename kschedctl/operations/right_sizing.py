@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, answered
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.causes.steps.kinds import FixKind
@@ -36,6 +37,7 @@ def with_right_sizing(report: Consolidation, plan: RightSizedPlan, prepared: Pre
     )
 
 
+@best_effort
 def _patches_as_fix(plan: RightSizedPlan, prepared: PreparedSimulation) -> list[FixReport]:
     api_state = plan.both.simulation.api_state
     patches = [patch for right_sizing in api_state.right_sizings for patch in right_sizing.patches.items()]

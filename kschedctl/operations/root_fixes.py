@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import STILL_FAILS, CommandAnswer, answered, within
-from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import candidate_steps
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
@@ -54,14 +54,12 @@ def _fixes_for_root_alone(cluster: Cluster, root: ChainRoot) -> list[Fix]:
     return [fix for fix in fixes_for_all(cluster, requests) if fix.is_complete] if requests else []
 
 
-@best_effort
 def fixes_by_deletion(cluster: Cluster, workload: WorkloadKey, pod: WorkloadKey, text: str) -> list[FixReport]:
     """Return the deletion of an outdated pod if its replacement gets a node. That it then starts is assumed."""
     step = ChangeStep(FixKind.MOVE, text, changes=(Delete(str(pod)),), risk=Risk.SAFE, is_assumed=True)
     return _if_replacements_fit(cluster, workload, step)
 
 
-@best_effort
 def fixes_in_template(cluster: Cluster, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
     """Return the edit that the cause offers for pods that have a node but never start, if new pods then get one."""
     definitions = _live_definitions(cluster)

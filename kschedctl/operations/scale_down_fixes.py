@@ -51,8 +51,8 @@ def with_scale_down_fixes(
         return list(reports)
     tried: dict[str, ScaleDownReport] = {}
     for report in sorted(reports, key=lambda report: len(report.blockers)):
-        if len(tried) < _MAX_TRIED_NODES and (steps := _steps_for(report, prepared)):
-            with candidate_errors():
+        with candidate_errors():
+            if len(tried) < _MAX_TRIED_NODES and (steps := _steps_for(report, prepared)):
                 tried[report.node] = _with_trial(report, steps, prepared, session, spec)
     return [tried.get(report.node, report) for report in reports]
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.waits import waiting_finding
@@ -93,6 +94,7 @@ def explain_missing_first(
             yield report
 
 
+@best_effort
 def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
     """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
     from kschedctl.advice.answers import CommandAnswer, within
@@ -142,7 +144,6 @@ def _holds_for_each_pod(fix: Fix, stuck: StuckWorkloads | None) -> bool:
     """Ask about the pending pods again as the command does: each alone, which can differ from all together."""
     if stuck is None or not fix.is_complete:
         return True
-    from kschedctl.advice.best_effort import candidate_errors
     from kschedctl.operations.apply_changes import with_changes_applied
 
     with candidate_errors():
@@ -363,6 +364,7 @@ class StuckWorkloads:
         self._fixes_by_workload[workload] = fixes
         return report if fixes else dead_node_fixes.without_taint_advice(report, self.cluster, pod)
 
+    @best_effort
     def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
         """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""
         from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.answers import CommandAnswer, within
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.gate_scenario import diagnose_scenario
@@ -34,8 +35,10 @@ def with_diagnosis(report: SweepReport, base: Scenario, inputs: SharedInputs, tr
     blocked = [diagnosis.blocked, *(_diagnose(trial, base, inputs, with_fixes=False).blocked for trial in others)]
     name = ", ".join(f"{axis.name} {label}" for axis, label in zip(report.axes, worst.axis_labels, strict=True))
     answer = CommandAnswer(passes=len(trials) == 1)  # the other scenarios are not run again
-    fixes = [fix_report(within(replace(fix, scenario=name), answer)) for fix in diagnosis.fixes]
-    return replace(report, blocked_workloads=merged_entries(blocked), fixes=fixes)
+    with fix_errors():
+        fixes = [fix_report(within(replace(fix, scenario=name), answer)) for fix in diagnosis.fixes]
+        report = replace(report, fixes=fixes)
+    return replace(report, blocked_workloads=merged_entries(blocked))
 
 
 def _diagnose(trial: Trial, base: Scenario, inputs: SharedInputs, *, with_fixes: bool) -> ScenarioDiagnosis:

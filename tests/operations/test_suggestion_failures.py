@@ -5,6 +5,13 @@ import json
 import pytest
 
 from kschedctl.advice import pod_search
+from kschedctl.advice.answers import within
+from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.trials import trial_options
+from kschedctl.errors import SuggestionWarning
+from kschedctl.reports.suggest.build import fix_report
+from tests.gallery import causes
+from tests.support import cli
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
@@ -44,3 +51,58 @@ def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypa
 def test_suggestion_warning_is_an_error_under_pytest(run, monkeypatch):
     break_search(monkeypatch)
     assert run(*EXPLAIN.split()).code == 2
+
+
+SHOP = "-c fixtures/shop/prod.yaml"
+PLANNING = "-c fixtures/planning/cluster.yaml"
+IN_FLIGHT = "-c fixtures/in-flight/cluster.yaml -f fixtures/in-flight/release.yaml"
+COMMANDS_WITH_FIXES = [
+    *COMMANDS,
+    "preempt fixtures/explain-nowhere/pod.yaml -c fixtures/in-flight/cluster.yaml",
+    f"gate {IN_FLIGHT}",
+    "check -c fixtures/check/cluster.yaml",
+    f"capacity hpa/web -n shop {SHOP}",
+    f"plan --grow shop=80% {PLANNING}",
+    f"plan --replace-pool general --catalogue fixtures/planning/catalogue.yaml {PLANNING}",
+]
+PARTS_OF_A_SEARCH = {"setup": FixAdmission.__init__, "trial": trial_options, "proof": within, "report": fix_report}
+
+
+def break_function(monkeypatch, function):
+    """Make a function raise, also in the modules that have imported it."""
+
+    def fail(*args, **kwargs):
+        raise IndexError
+
+    monkeypatch.setattr(function, "__code__", fail.__code__)
+
+
+def verdict_of(result):
+    return result.exit_code, result.report["verdict"], [entry["workload"] for entry in result.report["blocked"]]
+
+
+@pytest.mark.slow(keep=3)
+@pytest.mark.parametrize("command", COMMANDS_WITH_FIXES)
+def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
+    expected = cli.run(*command.split(), "-o", "json")
+    for function in PARTS_OF_A_SEARCH.values():
+        break_function(monkeypatch, function)
+
+    with pytest.warns(SuggestionWarning):
+        result = cli.run(*command.split(), "-o", "json")
+
+    assert verdict_of(result) == verdict_of(expected)
+    assert result.report["fixes"] == []
+
+
+@pytest.mark.slow(keep=6)
+@pytest.mark.filterwarnings("ignore::kschedctl.errors.SuggestionWarning")
+@pytest.mark.parametrize("name", causes.CASES)
+def test_error_in_any_part_of_the_search_keeps_the_verdict_for_every_cause(name, in_tmp_path):
+    case = causes.CASES[name]
+    expected = verdict_of(case.run("--no-fixes"))
+
+    for part, function in PARTS_OF_A_SEARCH.items():
+        with pytest.MonkeyPatch.context() as patch:
+            break_function(patch, function)
+            assert verdict_of(case.run()) == expected, part

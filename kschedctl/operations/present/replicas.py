@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.errors import EndlessError, UnsupportedError
 from kschedctl.findings.checks.decisions import bound_without_requests
 from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
@@ -102,7 +103,9 @@ def _with_fixes_for_all(report: Explanation, request: PodEvaluationRequest) -> E
     from kschedctl.operations.pod_fixes import fixes_for_all  # only the search for fixes needs these
     from kschedctl.reports.suggest.build import fix_report
 
-    return replace(report, fixes=[fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])])
+    with fix_errors():
+        return replace(report, fixes=[fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])])
+    return report
 
 
 def _simulation_for(request: PodEvaluationRequest, key: WorkloadKey) -> SimulationResult:

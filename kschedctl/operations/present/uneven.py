@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.placement.uneven import UnevenCause, UnevenFacts, uneven_cause
 from kschedctl.causes.placement.wording import uneven_placement_wording
 from kschedctl.findings.checks.placement import UNEVEN_SPREAD
@@ -45,7 +46,9 @@ def explain_unevenness(
         return uneven
     from kschedctl.operations.present.spread_trials import with_tested_step  # only the search for fixes needs it
 
-    return with_tested_step(uneven, cluster, key, distribution, cause)
+    with fix_errors():
+        return with_tested_step(uneven, cluster, key, distribution, cause)
+    return uneven
 
 
 def _cause(cluster: Cluster, key: WorkloadKey, distribution: PodDistribution) -> UnevenCause:

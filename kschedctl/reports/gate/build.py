@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.fix import Fix
 from kschedctl.causes.reasons import main_reason
 from kschedctl.errors import KschedError, Place, problems_of
@@ -168,6 +169,7 @@ def scenario_result(
     return scenario_report(scenario, verdict, ScenarioDiagnosis(simulation))
 
 
+@best_effort
 def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
     if not fixes:
         return []
