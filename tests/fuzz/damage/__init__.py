@@ -1,0 +1,1 @@
+"""Run every command on realistic clusters that lack some objects and optional fields."""

@@ -1,0 +1,34 @@
+"""No command has an internal error on a damaged cluster, not even in its search for fixes."""
+
+import pytest
+
+from commands.program import COMMAND_SUMMARIES
+from tests.fuzz.damage.clusters import bundled_groups
+from tests.fuzz.damage.runs import QUESTIONS, run_seed
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+
+@pytest.mark.sampled("batch")
+@pytest.mark.parametrize("batch", range(12))
+def test_damaged_cluster_causes_no_internal_error(batch):
+    exit_codes = []
+    for seed in range(batch * len(QUESTIONS), (batch + 1) * len(QUESTIONS)):
+        run = run_seed(seed, bundled_groups())
+        assert not run.problems, f"seed {seed}: {run}"
+        exit_codes.append(run.done.code)
+
+    assert exit_codes.count(2) < len(exit_codes) / 2, "most inputs are rejected before any simulation"
+
+
+def test_every_command_that_reads_a_cluster_is_asked():
+    unasked = COMMAND_SUMMARIES.keys() - {question.split()[0] for question in QUESTIONS}
+
+    # The MCP server calls the code of the other commands.
+    assert unasked == {"completion", "config", "conformance", "mcp", "render", "view"}
+
+
+def test_error_in_the_search_for_fixes_is_a_problem(monkeypatch):
+    monkeypatch.setattr("kschedctl.advice.search.FixSearch.__init__", None)
+
+    assert any(run_seed(seed, bundled_groups()).problems for seed in range(len(QUESTIONS)))
