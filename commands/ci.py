@@ -24,6 +24,8 @@ from urllib.error import HTTPError
 from urllib.parse import quote
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
+from kschedctl.reports.masking import without_values
+
 _OPTIONS: Final = {
     "GATE_MANIFESTS": "--filename",
     "GATE_KUSTOMIZE": "--kustomize",
@@ -199,7 +201,8 @@ def _run_gate(environment: Mapping[str, str], extra_arguments: Sequence[str]) ->
         if not report_path.exists() or process.returncode not in (0, 1, _NO_VERDICT):
             # Other lines, such as those of kustomize or an exception's text, can quote a manifest's values.
             errors = re.findall(r"(?m)^(?:error: internal error|(?:error|hint): .*)", process.stderr)
-            return _NO_VERDICT, _error_markdown("\n".join([*errors, "The job's log has the details."]))
+            lines = [*map(without_values, errors), "The job's log has the details."]
+            return _NO_VERDICT, _error_markdown("\n".join(lines))
         return process.returncode, report_path.read_text("utf-8")
 
 

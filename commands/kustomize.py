@@ -10,9 +10,9 @@ from typing import Final
 import typer
 
 from kschedctl.errors import InputError, UsageError
-from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.gitops.processes import run_process
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RenderedManifests
+from kschedctl.sources.credentials import mask_credentials
 
 from .durations import DEFAULT_RENDER_TIMEOUT, RENDER_TIMEOUT_VARIABLE, parse_timeout
 from .messages import print_stderr

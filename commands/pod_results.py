@@ -118,9 +118,13 @@ def _overviews(
             overview_of(selection.requests)  # only for its errors
         return []
     from kschedctl.reports.explain.several import overview_documents
+    from kschedctl.reports.masking import masked
 
     context = document_context(display_options(report))
-    return overview_documents(stuck.outlines() if stuck else failures, context, find_fixes)
+    listed = stuck.outlines() if stuck else failures
+    if report.output.is_published:  # only the reports show which values of the fixes are rejected
+        return overview_documents(masked(listed), context, lambda: masked((listed, find_fixes()))[1])
+    return overview_documents(listed, context, find_fixes)
 
 
 def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:

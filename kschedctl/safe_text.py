@@ -7,7 +7,8 @@ retitle a terminal, bidirectional marks reorder text, and zero-width characters 
 from __future__ import annotations
 
 import re
-from typing import Any, Final, TypeVar
+from collections.abc import Callable
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 
@@ -62,19 +63,24 @@ def is_safe_json(text: str) -> bool:
 def with_safe_text(value: T) -> T:
     """Apply `safe_text` to every string in nested structs, lists and dicts. A safe value is not copied."""
     text = msgspec.json.encode(value, enc_hook=str).decode("utf-8", "surrogatepass")
-    return value if is_safe_json(text) else _with_safe_text(value)
+    return value if is_safe_json(text) else map_strings(value, safe_text)
 
 
-def _with_safe_text(value: Any) -> Any:
-    if type(value) is str:
-        return safe_text(value)
-    if isinstance(value, msgspec.Struct):
-        return type(value)(**{name: _with_safe_text(getattr(value, name)) for name in value.__struct_fields__})
-    if isinstance(value, dict):
-        return {_with_safe_text(key): _with_safe_text(item) for key, item in value.items()}
-    if isinstance(value, list | tuple):
-        return type(value)(map(_with_safe_text, value))
-    return value
+def map_strings(root: T, convert: Callable[[str], str]) -> T:
+    """Return a copy of nested structs, lists and dicts with every string converted."""
+
+    def copy(value: Any) -> Any:
+        if type(value) is str:
+            return convert(value)
+        if isinstance(value, msgspec.Struct):
+            return type(value)(**{name: copy(getattr(value, name)) for name in value.__struct_fields__})
+        if isinstance(value, dict):
+            return {copy(key): copy(item) for key, item in value.items()}
+        if isinstance(value, list | tuple):
+            return getattr(value, "_make", type(value))(map(copy, value))  # a NamedTuple takes no iterable
+        return value
+
+    return cast("T", copy(root))
 
 
 def _display_escape(match: re.Match[str]) -> str:

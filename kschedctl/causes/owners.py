@@ -27,6 +27,7 @@ from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.sources.manifest_edits import without_free_text
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
@@ -179,7 +180,7 @@ def _value_text(kind_name: str, document: Any, path: str) -> str | None:
         return None  # Volumes are loaded incompletely, so the list would not be the one that the user wrote.
     value = value_at(document, path)
     if value is not None:
-        return value_text(value)
+        return value_text(without_free_text({tokens[-1]: value})[tokens[-1]])
     kind = find_kind(kind_name)
     is_unread = not _PARTLY_LOADED_FIELDS.isdisjoint(tokens) or (kind is not None and is_omitted(kind.type, tokens))
     return None if is_unread else ""

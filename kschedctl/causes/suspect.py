@@ -138,4 +138,5 @@ def value_text(value: object) -> str:
         return ""
     if isinstance(value, str):
         return value or '""'
-    return shorten(json.dumps(value).replace('"', ""), _MAX_VALUE_LENGTH, placeholder=" ...")
+    text = json.dumps(value, default=lambda _: "...")  # for the Ellipsis of `without_free_text`
+    return shorten(text.replace('"', ""), _MAX_VALUE_LENGTH, placeholder=" ...")

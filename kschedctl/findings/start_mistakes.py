@@ -26,6 +26,8 @@ _IMAGE_NAME: Final = re.compile(
 )
 _PLACEHOLDER: Final = re.compile(r"[$%<{]|^ko://|^_$|(?<![a-zA-Z])[A-Z]{3}")
 """What a pipeline may still replace: a variable, a word in capitals, or the notation of ko or of an image trigger."""
+_URL_OR_LOGIN: Final = re.compile(r"https?://|[^/@:]+:[^@]*@[^@]*/")
+"""No replacement makes such a name valid, and a password often looks like a placeholder."""
 _LACKS_UNIT: Final = re.compile(r"(\d+)m?")
 _PROBES_FOR_READINESS: Final = ("startupProbe", "readinessProbe")
 """The kubelet ignores a probe that it cannot run. Only these two must pass before a container is ready."""
@@ -83,7 +85,7 @@ def _invalid_image(image: Field) -> Iterator[StartMistake]:
     effect = "The kubelet cannot parse that name, so the pod stays in InvalidImageName."
     if name.endswith(":"):
         yield StartMistake(image, f"has an empty tag in its image {name}", effect, "Add the image's tag")
-    elif _PLACEHOLDER.search(name):
+    elif _PLACEHOLDER.search(name) and not _URL_OR_LOGIN.match(name):
         step = "Replace the placeholder as your pipeline does, and run this again"
         yield StartMistake(image, f"still has a placeholder in its image {name}", effect, step, is_certain=False)
     else:

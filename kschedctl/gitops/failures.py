@@ -8,8 +8,8 @@ from contextlib import contextmanager
 import yaml
 
 from kschedctl.errors import KschedError
-from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.credentials import mask_credentials
 
 
 class RenderError(KschedError):

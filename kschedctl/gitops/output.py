@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping, Sequence
 
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
-from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.gitops.documents import Document, Key, application_name, dump, get, key_of, mark, objects_in
 from kschedctl.gitops.revision import RENDERERS
 from kschedctl.gitops.unrendered import reduced_resource
 from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
+from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.rendered_output import RENDERED_SUFFIX
 from kschedctl.sources.untyped_data import mapping_at
 

@@ -11,11 +11,11 @@ from functools import cache
 from pathlib import Path
 
 from kschedctl.gitops.boundary import copy_repository
-from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.gitops.failures import ProgramTimeoutError, RenderError
 from kschedctl.gitops.options import RenderOptions
 from kschedctl.gitops.processes import run_process
 from kschedctl.gitops.source_ignore import SourceIgnore
+from kschedctl.sources.credentials import mask_credentials
 
 
 class Programs:

@@ -15,7 +15,6 @@ from kschedctl.errors import InputError, KschedError, Place, UsageError
 from kschedctl.gitops.boundary import real_path
 from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.conflicts import find_conflicts
-from kschedctl.gitops.credentials import mask_credentials
 from kschedctl.gitops.deployed_base import adjust_base
 from kschedctl.gitops.documents import Key, LocatedText, key_of, objects_in
 from kschedctl.gitops.failures import RenderError
@@ -24,6 +23,7 @@ from kschedctl.gitops.output import annotated_documents, file_texts, reason_of
 from kschedctl.gitops.output_directory import OutputDirectory
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.revision import render_revision
+from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.yaml import read_yaml
 

@@ -23,16 +23,17 @@ def invalid_value(field_value: object, detail: str) -> str:
     elif field_value == ():
         formatted_value = "null"
     else:
-        formatted_value = _go_json(field_value)
+        formatted_value = go_json(field_value)
     return f"Invalid value: {formatted_value}: {detail}"
 
 
 def invalid_pointer(field_value: str, detail: str) -> str:
     """Format an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
-    return f"Invalid value: {_go_json(field_value)}: {detail}"
+    return f"Invalid value: {go_json(field_value)}: {detail}"
 
 
-def _go_json(field_value: object) -> str:
+def go_json(field_value: object) -> str:
+    """Encode a value like Go's `json.Marshal`."""
     return msgspec.json.encode(field_value).decode().translate(_GO_JSON_ESCAPES)
 
 

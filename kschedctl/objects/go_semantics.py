@@ -83,6 +83,12 @@ def quote(text: str) -> str:
     )
 
 
+def unquote(literal: str) -> str:
+    """Read a string that `quote` or Go's JSON encoder has written. An unknown escape stays as it is."""
+    escape = r'\\(?:[abfnrtv"\\]|x[0-9a-f]{2}|u(?!d[89a-f])[0-9a-f]{4}|U(?!0000)00(?:0[0-9a-f]|10)[0-9a-f]{4})'
+    return re.sub(escape, lambda match: match[0].encode().decode("unicode_escape"), literal[1:-1])
+
+
 def _escaped(char: str) -> str:
     code_point = ord(char)
     if code_point < 0x80:

@@ -122,7 +122,7 @@ def _text_edit(difference: _Difference, manifest: ManifestLayout) -> TextEdit:
 
 
 def _removed_lines(key: str | int, value: Any, syntax: Syntax, layout: FieldLayout) -> list[str]:
-    value = _without_free_text({key: value})[key]
+    value = without_free_text({key: value})[key]
     lines = _entry_lines(key, value, syntax, layout.quote, is_inline=layout.syntax is not Syntax.BLOCK)
     if not isinstance(value, dict | list) or (len(lines) <= _MAX_REMOVED_LINES and _fits(lines)):
         return lines
@@ -145,13 +145,14 @@ def _fits(lines: list[str]) -> bool:
     return all(len(line) <= _MAX_WIDTH for line in lines)
 
 
-def _without_free_text(value: Any) -> Any:
+def without_free_text(value: Any) -> Any:
+    """Put `...` in place of the values that may be credentials, such as those of annotations."""
     if isinstance(value, dict):
         return {
-            key: _keys_only(child) if key in _FREE_TEXT_FIELDS else _without_free_text(child)
+            key: _keys_only(child) if key in _FREE_TEXT_FIELDS else without_free_text(child)
             for key, child in value.items()
         }
-    return list(map(_without_free_text, value)) if isinstance(value, list) else value
+    return list(map(without_free_text, value)) if isinstance(value, list) else value
 
 
 def _keys_only(value: Any) -> Any:

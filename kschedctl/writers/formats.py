@@ -27,6 +27,11 @@ class Format(StrEnum):
     GITHUB = "github"
     PROMETHEUS = "prometheus"
 
+    @property
+    def is_published(self) -> bool:
+        """Whether it is meant for comments, annotations and shared pages, and so masks what may be secret."""
+        return self in (Format.MARKDOWN, Format.HTML, Format.JUNIT, Format.SARIF, Format.GITHUB)
+
 
 class DisplayOptions(Struct, frozen=True):
     """Display settings.

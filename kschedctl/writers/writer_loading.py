@@ -40,7 +40,6 @@ _DOCUMENT_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
         Format.HTML: "kschedctl.writers.html.page:html_pieces",
     }
 )
-_CI_FORMATS: Final = (Format.MARKDOWN, Format.GITHUB, Format.SARIF, Format.JUNIT)
 _DATA_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
     {Format.JSON: "kschedctl.writers.structured:json_pieces", Format.YAML: "kschedctl.writers.structured:yaml_pieces"}
 )
@@ -87,7 +86,7 @@ def writer_loaders(
 
 
 def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -> Writer[Any]:
-    """Return a writer whose commands go to the cluster that was read. Formats for CI name only its context."""
+    """Return a writer whose commands go to the cluster that was read. Those for CI leave out what is private."""
     from kschedctl.reports.command_target import addressed, for_other_readers, live_cluster
     from kschedctl.reports.report_list import ReportList
 
@@ -98,8 +97,10 @@ def _addressing_writer(load: Callable[[], Writer[Any]], output_format: Format) -
     ) -> Iterator[str]:
         if not isinstance(reports, ReportList):
             reports = (addressed(report, live_cluster(report)) for report in reports)
-        if output_format in _CI_FORMATS:
-            reports = (for_other_readers(report) if live_cluster(report) else report for report in reports)
+        if output_format.is_published and output_format is not Format.HTML:  # a page masks its reports itself
+            from kschedctl.reports.masking import masked
+
+            reports = (masked(for_other_readers(report) if live_cluster(report) else report) for report in reports)
             above = map(for_other_readers, above)
         return write(reports, look, above)
 
@@ -121,18 +122,20 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
     render_chunks = _import_function(function_path)
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
+        from kschedctl.reports.masking import masked
         from kschedctl.reports.report_list import ReportList
 
         seen_reports: deque[Any] = deque()
         report_list = reports if isinstance(reports, ReportList) else ReportList(reports)
 
         def recording_reports() -> Iterator[Any]:
-            for report in report_list:
+            for report in map(masked, report_list):
                 seen_reports.append(report)
                 yield report
 
         all_documents = _all_documents(documents, recording_reports(), look, above)
-        return cast("Iterator[str]", render_chunks(all_documents, look, seen_reports, lambda: report_list.summary))
+        chunks = render_chunks(all_documents, look, seen_reports, lambda: masked(report_list.summary))
+        return cast("Iterator[str]", chunks)
 
     return write
 

@@ -174,6 +174,7 @@ def test_merge_queue_has_its_own_comment_once_it_fails(api, publish):
 
 def test_comment_repeats_only_the_gates_own_errors(monkeypatch):
     stderr = "kustomize: s3cret\nerror: the build failed\nerror: internal error: KeyError: s3cret\n"
+    stderr += 'error: scenario.yaml, line 1: expected a mapping, got the string "s3cret"\n'
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: SimpleNamespace(returncode=2, stderr=stderr))
     code, markdown = ci._run_gate({"GATE_SNAPSHOT": "a"}, ())
 

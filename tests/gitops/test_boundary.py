@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.gitops.credentials import mask_credentials
+from kschedctl.sources.credentials import mask_credentials
 from tests.support import cli
 from tests.support.gitops import (
     CHART,

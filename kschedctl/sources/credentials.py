@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_MASK: Final = "***"
+MASK: Final = "***"
 _SCHEME_END: Final = re.compile("://?")
 """Kustomize also prints a URL as a cleaned path, with one slash."""
 
@@ -22,8 +22,8 @@ def _masked_word(word: str) -> str:
     user, _, rest = address.rpartition("@")
     is_image_digest = rest.startswith("sha256:") and "@" not in user
     if user and (scheme or ":" in user) and not is_image_digest:
-        address = f"{_MASK}@{rest}"
+        address = f"{MASK}@{rest}"
     path, _, query = address.partition("?")
     if query and "/" in word:
-        address = f"{path}?{_MASK}"
+        address = f"{path}?{MASK}"
     return word[:start] + address

@@ -1,0 +1,144 @@
+"""The formats that people publish quote no rejected value that may be a secret."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kschedctl.reports.masking import mask_image, mask_value
+from tests.support import manifests as m
+from tests.support.pull_requests import NAMESPACE, NODES, app, job, write
+
+SECRET = "zq7Mark"
+PUBLISHED = ("markdown", "html", "github", "sarif", "junit")
+FIELDS = {
+    "variable": lambda value: ({}, {"env": [{"name": f"KEY={value}"}]}),
+    "image": lambda value: ({}, {"image": f"https://name:{value}@registry.example/web:1"}),
+    "placeholder": lambda value: ({}, {"image": f"${{IMAGE:-{value}}}"}),
+    "port": lambda value: ({}, {"readinessProbe": {"tcpSocket": {"port": value}}}),
+    "unknown-field": lambda value: ({}, {f"token={value}": 1, f"key={value}": 1}),
+    "unknown-field-of-variable": lambda value: ({}, {"env": [{"name": "A", f"value:{value}": 1}]}),
+    "choice": lambda value: ({"restartPolicy": value}, {}),
+    "reference": lambda value: ({"serviceAccountName": value}, {}),
+    "map-key": lambda value: ({"nodeSelector": {value: "a"}}, {}),
+    "map-value": lambda value: ({"nodeSelector": {"a": value}}, {}),
+}
+
+
+def mistaken(field, value, name="web"):
+    manifest = app(name)
+    pod_fields, container_fields = FIELDS[field](value)
+    manifest["spec"]["template"]["spec"] |= pod_fields
+    manifest["spec"]["template"]["spec"]["containers"][0] |= container_fields
+    return manifest
+
+
+@pytest.fixture
+def cluster(in_tmp_path):
+    return write("cluster.yaml", [*NODES, NAMESPACE, app("web")])
+
+
+@pytest.fixture
+def formats_with(run, cluster):
+    def search(text, manifest):
+        outputs = [f"--output-file={name}=out.{name}" for name in (*PUBLISHED, "json")]
+        run("gate", "-c", cluster, "-f", write("web.yaml", [manifest]), *outputs)
+        return {name for name in (*PUBLISHED, "json") if text in Path(f"out.{name}").read_text()}
+
+    return search
+
+
+@pytest.mark.parametrize("field", FIELDS)
+def test_only_json_keeps_a_rejected_secret(formats_with, field):
+    assert formats_with(SECRET, mistaken(field, f"{SECRET}!")) == {"json"}
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    "value", [f"a/'\"\\<é\x01]  {SECRET}\n{SECRET}", f"{SECRET} " * 40 + "x"], ids=["odd", "long"]
+)
+@pytest.mark.parametrize("field", FIELDS)
+def test_escaped_and_shortened_values_are_masked(formats_with, field, value):
+    assert formats_with(SECRET, mistaken(field, value)) == {"json"}
+
+
+def test_neighbors_of_a_rejected_annotation_are_not_shown(formats_with):
+    manifest = app("web")
+    manifest["metadata"]["annotations"] = {"bad key": "a", "token": SECRET}
+
+    assert formats_with(SECRET, manifest) <= {"json"}
+
+
+def test_part_that_a_parser_quotes_is_masked(formats_with):
+    spec = {"schedule": f"* * * * {SECRET}", "jobTemplate": {"spec": job("a", m.pod_spec(1))["spec"]}}
+
+    assert formats_with(SECRET, m.manifest("batch/v1", "CronJob", "a", m.NAMESPACE, spec=spec)) == {"json"}
+
+
+def test_typo_stays_readable(formats_with):
+    manifest = m.stateful_set("db", 1, m.pod_spec(1), podManagementPolicy="Paralel")
+
+    assert formats_with("Paralel", manifest) == {*PUBLISHED, "json"}
+
+
+def test_misspelled_field_is_not_masked(formats_with):
+    manifest = app("web")
+    manifest["spec"]["template"]["spec"]["containers"][0] |= {"env": [{"name": "A", "valu": "b"}], "work-dir": "/"}
+
+    assert formats_with("***", manifest) == set()
+
+
+def test_workload_keeps_a_name_that_is_rejected_elsewhere(formats_with):
+    assert formats_with("oauth2-proxy", mistaken("choice", "oauth2-proxy", "oauth2-proxy")) == {*PUBLISHED, "json"}
+
+
+@pytest.mark.parametrize("output", ["markdown", "html"])
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+def test_other_commands_mask_too(run, cluster, command, output):
+    manifests = [mistaken("image", SECRET, name) for name in ("a", "b")] + [mistaken("variable", SECRET)]
+    text = run(command, "-c", cluster, "-f", write("all.yaml", manifests), "-o", output).out
+
+    assert ("registry.example" in text, SECRET in text) == (True, False)
+
+
+def test_image_with_a_login_is_no_placeholder(run, cluster):
+    result = run("gate", "-c", cluster, "-f", write("web.yaml", [mistaken("image", "TOKEN")]), "-o", "json")
+
+    assert json.loads(result.out)["verdict"] == "no"
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "",
+        "IfNotPresnt",
+        "My_App",
+        "REPLACE_ME",
+        "512Mi",
+        "110%",
+        "*/5 * * *",
+        "web-1.2.3+rc1",
+        "${NAME}",
+        "../k8s",
+        "==",
+        "Not In",
+    ],
+)
+def test_harmless_value_is_kept(value):
+    assert mask_value(value) == value
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["hunter2", "ghp_AbCdEFgh", "name:word", "four words or more", "c2VjcmV0==", "pa$sword", "4111 1111 1111 1111"],
+)
+def test_other_value_is_masked(value):
+    assert (mask_value(value), mask_value(f"KEY={value}")) == ("***", "KEY=***")
+
+
+@pytest.mark.parametrize(
+    "image",
+    ["r.example/app:", "r.example/App:3f2a1bc", "${REGISTRY}/app:IMAGE_TAG", "ko://a/b", "a:{{ .Values.tag }}"],
+)
+def test_harmless_image_is_kept(image):
+    assert mask_image(image) == image
