@@ -25,6 +25,7 @@ from urllib.parse import quote
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 from kschedctl.reports.masking import without_values
+from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE
 
 _OPTIONS: Final = {
     "GATE_MANIFESTS": "--filename",
@@ -187,10 +188,12 @@ def _run_gate(environment: Mapping[str, str], extra_arguments: Sequence[str]) ->
             error_text = f"error: invalid inputs: {error}\n"
             sys.stderr.write(error_text)
             return _NO_VERDICT, _error_markdown(error_text)
+        gate_environment = {name: value for name, value in environment.items() if name != "GATE_TOKEN"}
+        checkout = environment.get("GITHUB_WORKSPACE") or environment.get("CI_PROJECT_DIR") or os.getcwd()
         # -P keeps the pull request's files off the module path.
         process = subprocess.run(
             [sys.executable, "-P", "-m", "kschedctl", "gate", *arguments],
-            env={name: value for name, value in environment.items() if name != "GATE_TOKEN"},
+            env=gate_environment | {CHECKOUT_VARIABLE: checkout},
             stdin=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             encoding="utf-8",

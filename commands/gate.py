@@ -120,12 +120,14 @@ def gate(
     from kschedctl.operations.gate import gate as run_gate
     from kschedctl.operations.options import SimulationOptions
     from kschedctl.sources.atomic_write import open_atomic
+    from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
 
     from .inputs import check_stdin, load_cluster, scheduling_options
     from .output import display_options, exit_code, print_report, writer_for
     from .progress import progress_observer
     from .question_scope import QuestionScope
 
+    context.with_resource(confine_links(os.environ.get(CHECKOUT_VARIABLE)))
     file_outputs = [
         (writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])

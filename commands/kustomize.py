@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+from pathlib import Path
 from typing import Final
 
 import typer
 
 from kschedctl.errors import InputError, UsageError
 from kschedctl.gitops.processes import run_process
+from kschedctl.sources.checkout_links import check_links, checkout_of, real_path
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RenderedManifests
 from kschedctl.sources.credentials import mask_credentials
 
@@ -26,7 +28,9 @@ def render(directory: str) -> RenderedManifests:
     Raises:
         UsageError: The directory does not exist, or neither program is installed.
         InputError: The build fails or exceeds its time limit.
+        RenderError: In CI, the build would read a file outside of its checkout.
     """
+    _check_references(directory)
     if not os.path.isdir(directory):
         raise UsageError(
             f"-k {directory!r}: not a directory", hint="Pass the directory that contains kustomization.yaml."
@@ -57,6 +61,24 @@ def render(directory: str) -> RenderedManifests:
     return manifests
 
 
+def _check_references(directory: str) -> None:
+    """Keep a build within its checkout. Kustomize itself follows a link to any directory."""
+    check_links(directory)
+    start = real_path(Path(os.path.abspath(directory)))
+    if (checkout := checkout_of(start)) is None:
+        return
+    from kschedctl.gitops.failures import RenderError, reading_repository
+    from kschedctl.gitops.kustomize_inputs import BuildInputs
+
+    try:
+        with reading_repository():
+            BuildInputs(checkout, start)
+    except RenderError as error:
+        if error.sync_error:  # an ordinary failed build, which a base revision may have
+            raise InputError(error.message) from None
+        raise
+
+
 class _FailedBuild(RenderedManifests):
     error: InputError
 
@@ -66,6 +88,7 @@ class _FailedBuild(RenderedManifests):
 
 def render_base(directory: str) -> RenderedManifests:
     """Like `render`, but raise a failed build's error only when it is read, since the change may be its repair."""
+    check_links(directory)
     try:
         return render(directory)
     except InputError as error:

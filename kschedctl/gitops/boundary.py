@@ -9,19 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from kschedctl.gitops.failures import RenderError
+from kschedctl.sources.checkout_links import is_inside, real_path
 
 _UNCOPIED_NAMES: Final = ("node_modules", ".cache")
-
-
-def real_path(path: Path) -> Path:
-    """Resolve links. Unlike `Path.resolve`, leave a loop for the read to report."""
-    return Path(os.path.realpath(path))
-
-
-def is_inside(root: Path, path: Path) -> bool:
-    """Return whether a path leads to a repository's content. That excludes `.git`, where CI systems keep a token."""
-    resolved = real_path(path)
-    return resolved.is_relative_to(root) and ".git" not in map(str.lower, resolved.parts[len(root.parts) :])
 
 
 def require_inside(root: Path, path: Path) -> Path:

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Final
 
 from kschedctl.errors import InputError, KschedError, Place, UsageError, problems_of
-from kschedctl.gitops.boundary import descendants, real_path
+from kschedctl.gitops.boundary import descendants
 from kschedctl.gitops.documents import dump, parse
 from kschedctl.gitops.options import OUTPUT_INDEX, RenderOptions
 from kschedctl.sources.atomic_write import open_atomic, remove_atomic, replace_together
+from kschedctl.sources.checkout_links import real_path
 from kschedctl.sources.paths import is_manifest_name
 from kschedctl.sources.rendered_output import FAILURE_FILE, FAILURE_HEADER, RENDERED_SUFFIX
 

@@ -12,7 +12,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place, UsageError
-from kschedctl.gitops.boundary import real_path
 from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.conflicts import find_conflicts
 from kschedctl.gitops.deployed_base import adjust_base
@@ -23,6 +22,7 @@ from kschedctl.gitops.output import annotated_documents, file_texts, reason_of
 from kschedctl.gitops.output_directory import OutputDirectory
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.revision import render_revision
+from kschedctl.sources.checkout_links import real_path
 from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.yaml import read_yaml

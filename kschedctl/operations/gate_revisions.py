@@ -21,7 +21,7 @@ from kschedctl.operations.manifests import read_manifests
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.misplaced_inputs import RENDER_HINTS
-from kschedctl.sources.paths import ResolvedPath, is_empty_directory, resolve
+from kschedctl.sources.paths import ResolvedPath, check_links_below, is_empty_directory, resolve
 from kschedctl.sources.yaml import read_yaml, split_parts
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.scenario import Scenario
@@ -62,6 +62,8 @@ def read_revisions(
             cluster, paths, namespace=scenario.namespace, stdin=stdin, observer=observer, changes=changes
         )
 
+    for path in (*scenario.manifests, *scenario.base):  # before a path can count as empty, absent or unreadable
+        check_links_below(path)
     if not scenario.base:
         return Revisions(read(scenario.manifests))
     release_paths = _present(scenario.manifests, scenario.base)

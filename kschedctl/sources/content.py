@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from typing import BinaryIO
 
 from kschedctl.errors import InputError, Place, UsageError, printable_path
+from kschedctl.sources.checkout_links import check_links
 from kschedctl.sources.overwrite_guard import check_input
 
 Buffer = bytes | bytearray | mmap.mmap
@@ -115,6 +116,7 @@ class Input:
         """Return the content as stored, without decompressing it."""
         if self._buffered_content is not None:
             return self._buffered_content
+        check_links(self.name)
         try:
             with open(self.name, "rb") as file:
                 file_stat = os.fstat(file.fileno())

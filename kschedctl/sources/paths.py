@@ -14,6 +14,7 @@ from msgspec import Struct, field
 from kschedctl.errors import InputError, UsageError, printable_path
 from kschedctl.objects.phrases import format_names
 from kschedctl.sources.archive import EXTRACT_HINT, is_archive, read_members
+from kschedctl.sources.checkout_links import are_links_confined, check_links
 from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_text
 from kschedctl.sources.overwrite_guard import check_input, replaces_files
 from kschedctl.sources.rendered_output import RENDERED_SUFFIX, reject_failed_render
@@ -107,6 +108,18 @@ def check_input_path(path: str) -> None:
     if replaces_files() and os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX)):
         with suppress(InputError):  # reported when the directory is read
             resolve(path, None, is_cluster=True)
+
+
+def check_links_below(path: str) -> None:
+    """Apply `check_links` to a path, and to the manifests and directories that it includes."""
+    if not are_links_confined():
+        return
+    directory = path.removesuffix(RECURSIVE_SUFFIX)
+    check_links(directory)
+    for name, entry in sorted(_entries_below(directory).items()):
+        is_included = directory != path or "/" not in name
+        if is_included and (is_manifest_name(name) or not os.path.isfile(entry)):
+            check_links(entry)
 
 
 def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> ResolvedInputs:
@@ -211,7 +224,7 @@ def is_manifest_name(path: str) -> bool:
     return bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path)))
 
 
-def _entries_below(directory: str, on_error: Callable[[OSError], None]) -> dict[str, str]:
+def _entries_below(directory: str, on_error: Callable[[OSError], None] | None = None) -> dict[str, str]:
     """Return the paths of files and of linked directories, which are not followed, by relative POSIX path."""
     entries: dict[str, str] = {}
     for folder, subfolders, file_names in os.walk(directory, onerror=on_error):
