@@ -225,9 +225,7 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
 def _reduce_node(node: Node) -> Node:
     """Drop the conditions, unless one has the kubelet's reason for being NotReady, or says what no taint does."""
     unready = filter(_is_unready, node.status.conditions)
-    kept = (
-        condition for condition in unready if not node.is_down or (condition.status == "False" and condition.message)
-    )
+    kept = (condition for condition in unready if not node.is_down or condition.status == "False")
     conditions = tuple(replace(condition, last_heartbeat_time=None) for condition in kept)
     info = node.status.node_info
     return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))

@@ -196,3 +196,11 @@ def test_every_annotation_that_the_engine_reads_is_kept():
     read = {key for file in package.rglob("*.py") for key in named.findall(file.read_text())}
     assert len(read) >= 4
     assert read <= KEPT_ANNOTATIONS
+
+
+def test_node_keeps_why_it_is_not_ready_after_redaction_has_removed_the_message():
+    conditions = [{"type": "Ready", "status": "False", "reason": "KubeletNotReady"}]
+    spec = {"taints": [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]}
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "spec": spec}
+
+    assert cut(node | {"status": {"conditions": conditions}})["status"]["conditions"] == conditions
