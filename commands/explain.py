@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 
 WRITERS = REPORT_KINDS["Explanation"].writers
+_ONLY_FOR_PODS = "--node, --versus, --suggest, --costs and a second version apply to pods, not to nodes"
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -143,7 +144,7 @@ def explain(
 
     from .inputs import load_cluster
     from .output import observer_for, writer_for
-    from .pod_arguments import named_nodes, split_arguments
+    from .pod_arguments import may_name_nodes, named_nodes, split_arguments, with_pod_type
     from .pod_results import print_pod_results
     from .pod_selection import select_pods
     from .progress import progress_observer
@@ -155,17 +156,10 @@ def explain(
     versions = parse_version_pair(scheduler.kubernetes_version)
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     paths, references = split_arguments(pods or [])
-    paths += [*(candidates.filename or ()), *(candidates.kustomize or ())]
-    if (node_names := named_nodes(references, paths, selector)) is not None:
-        from .explain_nodes import print_node_results
-
-        if versions or node_options.selected_nodes() or suggestions != SuggestionOptions():
-            raise UsageError("--node, --versus, --suggest, --costs and a second version apply to pods, not to nodes")
-        scope = QuestionScope(candidates.namespace, has_changes=changes.has_changes, is_cluster_wide=True)
-        with collect_timings(timing) as timings:
-            loaded = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed, scope=scope)
-            return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
+    paths += [*map(str, candidates.filename or ()), *(candidates.kustomize or ())]
     if versions is not None:
+        if may_name_nodes(references, selector):
+            raise UsageError(_ONLY_FOR_PODS, hint="For a pod in a namespace of that name, use NAMESPACE/pod/NAME.")
         from .pod_selection import explain_with_versions
         from .versions import print_version_comparison
 
@@ -177,6 +171,26 @@ def explain(
     costs = suggestions.fix_costs()
     nodes = node_options.selected_nodes()
     with collect_timings(timing) as timings:
+        loaded = None
+        if may_name_nodes(references, selector):
+            from .explain_nodes import print_node_results
+
+            scope = QuestionScope(candidates.namespace, paths, references, changes.has_changes, is_cluster_wide=True)
+            loaded = load_cluster(
+                cluster,
+                scheduler,
+                observer,
+                other_paths=paths,
+                every_failure=True,
+                timings=timings,
+                allowed=report.allowed,
+                scope=scope,
+            )
+            pods = [with_pod_type(argument, loaded) if argument in references else argument for argument in pods or []]
+            if (node_names := named_nodes(split_arguments(pods)[1], paths, selector)) is not None:
+                if nodes or suggestions != SuggestionOptions():
+                    raise UsageError(_ONLY_FOR_PODS)
+                return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)
         selection = select_pods(
             pods or [],
             candidates,
@@ -189,6 +203,7 @@ def explain(
             timings=timings,
             with_shortfalls=True,
             allowed=report.allowed,
+            loaded=loaded,
         )
         node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
         search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)

@@ -17,7 +17,7 @@ from kschedctl.whatif.manifests import has_pods
 from kschedctl.whatif.risks.effects import RiskEffect
 
 from .change_options import ChangeOptions, PreparedChanges
-from .pod_arguments import named_nodes
+from .pod_arguments import may_name_nodes, named_nodes, with_pod_type
 from .pod_selection import select_after_changes
 from .question_scope import QuestionScope
 
@@ -28,8 +28,8 @@ def scope_of(tool: str, call: dict[str, Any]) -> QuestionScope:
     names = call.get("names", ())
     has_changes = bool(call.get("changes") or call.get("laterChanges"))
     is_narrowed = tool in ("explain", "check") and (paths or names or explicit_namespace(call["namespace"]))
-    if tool == "explain" and named_nodes(names, paths):
-        return QuestionScope(call["namespace"], has_changes=has_changes, is_cluster_wide=True)
+    if tool == "explain" and may_name_nodes(names):
+        return QuestionScope(call["namespace"], paths, names, has_changes, is_cluster_wide=True)
     return QuestionScope(
         call["namespace"],
         paths,
@@ -48,10 +48,11 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     paths = [_manifests_file(call["manifests"])] if "manifests" in call else []
     files = [_changes_file(key, call[key]) for key in ("changes", "laterChanges") if call.get(key)]
     changes = ChangeOptions(change_files=files)
-    if tool == "explain" and (node_names := named_nodes(names, paths)):
-        changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
-        return ReportList([api.explain_node(changed_cluster, name) for name in node_names])
     if tool == "explain":
+        names = [with_pod_type(name, cluster) for name in names]
+        if node_names := named_nodes(names, paths):
+            changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
+            return ReportList([api.explain_node(changed_cluster, name) for name in node_names])
         pods = select_after_changes(
             cluster, PreparedChanges(changes, (), namespace), paths, names, namespace, observer, with_shortfalls=True
         )

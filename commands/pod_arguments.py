@@ -5,10 +5,16 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_selection import match_node_name
+from kschedctl.objects.pod import Pod
+
+if TYPE_CHECKING:
+    from kschedctl.operations.cluster import Cluster
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
@@ -50,6 +56,21 @@ def named_nodes(references: Sequence[str], paths: Sequence[str], selector: str |
     return list(dict.fromkeys(names))
 
 
+def may_name_nodes(references: Sequence[str], selector: str | None = None) -> bool:
+    """Return whether a reference has the form `node/NAME`, or is the `nodes` before a selector."""
+    return any(_is_node_type(text.rpartition("/")[0]) or (selector and _is_node_type(text)) for text in references)
+
+
+def with_pod_type(reference: str, cluster: Cluster) -> str:
+    """Turn `no/web` into `no/pod/web` if a namespace of that name has such a pod, and no node has the pod's name."""
+    prefix, _, name = reference.rpartition("/")
+    if not _is_node_type(prefix):
+        return reference
+    store = cluster.records.store
+    is_pod = store.find(Pod, name, prefix) and not match_node_name([node.name for node in store.nodes], name)
+    return f"{prefix}/pod/{name}" if is_pod else reference
+
+
 def _is_node_type(type_name: str) -> bool:
     kind = find_kind(type_name)
     return kind is not None and kind.type is Node
@@ -59,4 +80,5 @@ def _is_object_reference(argument: str) -> bool:
     # A mistyped file name must be reported as a missing file, not as a missing pod.
     if os.path.exists(argument) or (argument.endswith(_FILE_SUFFIXES) and not argument.startswith("pod/")):
         return False
-    return _REFERENCE.fullmatch(argument) is not None
+    is_mistyped_node = may_name_nodes([argument]) and re.fullmatch(r"[-\w.,/]+", argument)
+    return bool(_REFERENCE.fullmatch(argument) or is_mistyped_node)

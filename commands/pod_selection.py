@@ -134,14 +134,17 @@ def select_pods(
     with_resizes: bool = False,
     with_victims: bool = False,
     allowed: Sequence[str] = (),
+    loaded: Cluster | None = None,
 ) -> SelectedPods:
-    """Load the cluster and select pods by manifest, name or label. The default is all pending pods.
+    """Load the cluster unless it is `loaded`, and select pods by manifest, name or label.
+
+    The default is all pending pods.
 
     Raises:
         KschedError: An input is invalid, or the selection matches no pod.
     """
     manifest_paths, object_references = _split_pod_arguments(arguments, manifest_options, selector)
-    loaded_cluster = load_cluster(
+    loaded_cluster = loaded or load_cluster(
         cluster,
         scheduler,
         observer,

@@ -113,6 +113,10 @@ def test_kubectl_spellings(arguments):
     ("arguments", "message"),
     [
         ("node/a2", "node 'a2' not found"),
+        ("node/A1", "node 'A1' not found"),
+        ("node/", "node '' not found"),
+        ("node/a1,b1", "no node matches"),
+        ("node/a1.yaml", "no such file"),
         ("a1", "explain node/NAME"),
         ("node/a1 pod/web", "cannot be explained together"),
         ("node/a1 -l pool=general", "-l cannot be combined"),

@@ -50,6 +50,10 @@ def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, wit
     running = known[key, with_fixes]
     if report.verdict == "no" and request.workload is not None:
         running = replace(running, lacks_only_headroom=_lacks_only_headroom(report, running, cluster, key))
+    if request.workload is not None and running.desired:
+        report = replace(
+            report, surprises=[f"{running.ready}/{running.desired} pods are ready now", *report.surprises]
+        )
     if running.uneven is None:
         return replace(report, running=running)
     from kschedctl.operations.present.uneven import uneven_caveat  # most workloads are even
