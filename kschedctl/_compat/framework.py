@@ -74,10 +74,7 @@ def default_plugins(version: Version, gates: FeatureGates) -> tuple[DefaultPlugi
 
 class _PluginName:
     def __get__(self, instance: object, owner: type) -> str:
-        for name, args in IN_TREE.args_types.items():
-            if issubclass(owner, args):
-                return name
-        raise AttributeError("plugin")
+        return next((name for name, args in IN_TREE.args_types.items() if issubclass(owner, args)), "")
 
 
 plugin_of_args: Final = _PluginName()

@@ -75,7 +75,15 @@ class Confirmation:
         if self._has_stuck_rollout and (no_surge := self._no_surge_step()):
             steps.append(no_surge)
         single_step_fixes = [CandidateFix((step,), verification=placed_on([step.fits_on])) for step in steps]
-        return [*(self.blocked.group_fixes or ()), *single_step_fixes]
+        return [*(self.blocked.group_fixes or ()), *map(self._with_losses, single_step_fixes)]
+
+    def _with_losses(self, fix: CandidateFix) -> CandidateFix:
+        """Put what a candidate loses on its first step, since the ranking depends on that."""
+        if (step := self.step(fix)) is None:
+            return fix
+        earlier = changes_of(self._earlier)
+        losses = losses_of([*earlier, *step.changes], self._definitions) - losses_of(earlier, self._definitions)
+        return replace(fix, steps=(replace(fix.steps[0], losses=losses), *fix.steps[1:]))
 
     def confirm(self, fix: CandidateFix) -> CandidateFix | None:
         """Return the fix, with more nodes, a lower request or another rollout strategy if it needs them.
@@ -353,10 +361,8 @@ class Confirmation:
         if step is None or result is None:
             return self._without_trial(fix)
         key = self.blocked.workload
-        earlier = changes_of(self._earlier)
-        losses = losses_of([*earlier, *step.changes], self._definitions) - losses_of(earlier, self._definitions)
-        first = replace(fix.steps[0], losses=losses)
-        with_harms = judged(first, step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
+        fix = self._with_losses(fix)
+        with_harms = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
         fix = replace(fix, steps=(with_harms, *fix.steps[1:]))
         own_pods = [pod for pod in result.tasks if pod.workload == key]
         if not own_pods:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import Risk
 from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.loss import ChangeLoss
@@ -54,12 +55,7 @@ def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> fr
     admission = definitions.admission
     session = admission.session if admission else None
     namespaces = {target.namespace for target in filter(None, map(change_target, changes))}
-    # An object that does not exist yet has nothing to lose.
-    patches = [
-        change
-        for change in changes
-        if isinstance(change, JsonPatch) and (target := change_target(change)) and definitions.live_object(target)
-    ]
+    patches = [change for change in changes if isinstance(change, JsonPatch) and _exists(change, definitions)]
     release = definitions.release
     patched = with_patches(release, patches, admission.pod_templates if admission else None)
     edited = [(old, new) for old, new in zip(release.objects, patched.objects, strict=True) if old is not new]
@@ -82,3 +78,9 @@ def _simulated_losses(changes: Sequence[Change], definitions: Definitions) -> fr
             definitions.cluster, namespaces, manifests=[old for old, _ in edited], session=session
         )
     return losses
+
+
+def _exists(patch: JsonPatch, definitions: Definitions) -> bool:
+    """Return whether a patched object has anything to lose. The input may have only the pods of a workload."""
+    key = reference_key(patch.reference)
+    return bool(definitions.live_object(Reference(*key)) or definitions.cluster.descendant_pods(key))

@@ -89,6 +89,13 @@ STEPS = {
     ),
     "owner": ([*owned_by("web"), *app("web", "")], DELETE_WEB, {"data data-db-0"}),
     "one of two owners": ([*owned_by("web", "api"), *app("web", "")], DELETE_WEB, set()),
+    "input without pods": (app("web", "a1")[:1], DELETE_WEB, {"outage web"}),
+    "Job without pods": ([job()], Delete("shop/Job/task"), {"job-progress task"}),
+    "field from the user's change": (
+        app("web", "a1", strategy=RECREATE),
+        JsonPatch("shop/Deployment/web", [add_op("a", "spec", "template", "spec", "tolerations", 0, "value")]),
+        {"outage web"},
+    ),
     "the PVC itself": (volume(), Delete("shop/pvc/data-db-0"), {"data data-db-0"}),
     "bare pod": ([m.pod("solo", m.pod_spec(1, nodeName="a1"))], EvictPod("shop/Pod/solo"), {"pod solo"}),
     "Job": (running(job(), "a1"), EvictPod("shop/Pod/task-0"), {"job-progress task"}),

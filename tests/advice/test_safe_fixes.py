@@ -352,7 +352,10 @@ def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     web[0]["spec"]["strategy"] = {"type": "Recreate"}
     cluster = [m.node("a", cpu=3200), *web]
     assert texts(fixes("explain pod/web-2 -n shop", cluster)) == ["Add 1 node to pool general (3200m cpu, 15.3Gi)"]
-    assert "All running pods stop" in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
+    assert (
+        "Every ready pod of shop/web would stop"
+        in fixes("explain pod/web-2 -n shop --suggest", cluster)[-1]["consequence"]
+    )
 
 
 @pytest.fixture

@@ -53,9 +53,7 @@ def action(text, *operations, file="web.yaml"):
     release = load_manifests([file], stdin=io.BytesIO(text.encode()))
     edits = ReleaseEditor(release).edits([JsonPatch("shop/Pod/web", operations)])
     step = RemedyChange(kind="typo", text="Edit", subject="", risk="safe", consequence="", commands=["x"], edits=edits)
-    return step_of_fix(
-        FixReport(text="", proof="passes", risk="safe", helps=[], changes=[], steps=[step]), None
-    ).actions[0]
+    return step_of_fix(FixReport(text="", proof="passes", risk="safe", helps=[], changes=[], steps=[step])).actions[0]
 
 
 def shown(text, *operations, file="web.yaml"):

@@ -273,13 +273,10 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     first, last = _suggested([node("n1", "here"), *objects], member)
 
     assert first.text == "Add 1 node like n1 (4 cpu, 8Gi) in zone far"
-    assert last.text == "Delete PVC data0-db-1 and its data"
+    assert last.text == "Delete PVC data0-db-1"
     assert last.cost > first.cost
     (loss,) = last.steps
-    assert (
-        loss.consequence
-        == "The replica starts empty, and PV pv-data0-db-1 is deleted unless its reclaim policy is Retain."
-    )
+    assert loss.consequence == "The replica starts empty."
     (command,) = fix_commands(last, PatchTarget(Reference("StatefulSet", "default", "db")))
     assert command.count('> "$saved" && kubectl delete') == 2
 
@@ -297,7 +294,7 @@ def test_volumes_in_different_zones_suggest_only_deleting_the_pvcs():
     member, objects = _replica("far", "farther")
     texts = [fix.text for fix in _suggested([node("n1", "here"), *objects], member)]
 
-    assert texts == ["Delete PVC data0-db-1 and its data and delete PVC data1-db-1 and its data"]
+    assert texts == ["Delete PVC data0-db-1 and delete PVC data1-db-1"]
 
 
 def test_never_suggests_deleting_a_pvc_that_another_pod_uses():
@@ -321,7 +318,7 @@ def test_pvc_deletion_is_suggested_only_if_the_template_can_provision(storage_cl
     local = _class("local", "kubernetes.io/no-provisioner")
     result = _suggested([node("n1", "here"), local, _stateful_set(template), *objects], member)
 
-    assert any("and its data" in fix.text for fix in result) is helps
+    assert any("data-loss" in fix.kinds for fix in result) is helps
 
 
 @pytest.mark.parametrize(

@@ -179,6 +179,10 @@ def test_force_is_offered_only_if_the_drain_then_succeeds(cpu, passes):
         "addedFlags": ["--force"],
         "command": "kubectl drain a1 --ignore-daemonsets --force",
         "leavesPodsPending": False,
+        "losses": [
+            {"kind": "pod", "name": "shop/debug", "reason": "", "volume": ""},
+            {"kind": "outage", "name": "shop/web", "reason": "", "volume": ""},
+        ],
     }
     assert report["passesWith"] == (forced if passes else None)
 

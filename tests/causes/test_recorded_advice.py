@@ -36,7 +36,8 @@ def test_spread_that_counts_tainted_nodes_gets_a_patch(reasons):
     wording = deployment_wording(f"{reasons}, {SPREAD}", topologySpreadConstraints=[preferred, required])
     (command,) = wording.commands
     path = "/spec/template/spec/topologySpreadConstraints/1/nodeTaintsPolicy"
-    assert json.loads(shlex.split(command)[-1]) == [{"op": "add", "path": path, "value": "Honor"}]
+    precondition = {"op": "test", "path": path.rpartition("/")[0], "value": required}
+    assert json.loads(shlex.split(command)[-1]) == [precondition, {"op": "add", "path": path, "value": "Honor"}]
 
 
 @pytest.mark.parametrize(

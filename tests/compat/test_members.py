@@ -3,6 +3,7 @@
 import pytest
 
 import kschedctl
+from kschedctl.plugin_api import PluginArgs
 from tests.support.builders import old
 from tests.support.whatif import controlled, made, node, objects, owned_replica_set, pod, replica, workload
 
@@ -165,3 +166,7 @@ def test_renamed_fields_and_arguments_accept_old_names():
     replacements = names.Replacements(collected)
     replacements.derived("ns", "db-0", prefix="", inner="db", suffix="-0")
     assert replacements.local("ns", "db-0") == replacements.local("ns", "db") + "-0"
+
+
+def test_plugin_args_without_a_plugin_have_an_empty_name():
+    assert PluginArgs.plugin == ""

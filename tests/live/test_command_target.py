@@ -28,7 +28,7 @@ def options_of_commands(text):
 
 
 @pytest.mark.parametrize("command", ["explain", "gate"])
-@pytest.mark.parametrize("output", ["table", "json", "html"])
+@pytest.mark.parametrize("output", ["wide", "json", "html"])
 def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
     result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)
     assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}

@@ -54,6 +54,7 @@ def test_redacted_snapshot_gives_same_results_as_original(run, tmp_path, monkeyp
     redacted = asked("redacted.json", lambda name: names.replacements[name])
     assert redacted.code == plain.code
     restored = names.restored(redacted.out).replace("redacted.json", "plain.json")
+    restored = restored.replace('"redacted": true', '"redacted": false')
     assert json.loads(without_generated_values(restored)) == json.loads(without_generated_values(plain.out))
 
 

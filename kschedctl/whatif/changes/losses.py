@@ -6,14 +6,14 @@ ready. A workload that has no ready pod left at that point has an outage, howeve
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.apps import Job
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.loss import ChangeLoss, at_the_cost_of, loss_sentences
+from kschedctl.objects.loss import ChangeLoss, LossKind, at_the_cost_of, loss_sentences
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
@@ -28,8 +28,11 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.workloads import WorkloadKey
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.replica_sets import with_changed_template
+from kschedctl.workloads.workload import replica_count
 
 
 def losses_of_changes(
@@ -49,9 +52,16 @@ def losses_of_changes(
     if session is not None:
         state.configure(session)
     install_release(state, manifests, RolloutMode.ROLLING, runs_in_phases=False)
+    restarted = list(restarted)
     for change in changes:
-        with suppress(UsageError):  # Its object exists only in the manifests or in a simulation, and so runs nothing.
+        try:
             change.apply(state)
+        except UsageError:
+            # Its object exists only in a simulation, or its field only after the user's own changes.
+            if isinstance(change, JsonPatch) and any(
+                op["path"].startswith("/spec/template/") for op in change.operations
+            ):
+                restarted.append(reference_key(change.reference))
     for workload in map(state.ownership.workload, restarted):
         if isinstance(workload, ROLLOUT_KINDS):
             apply_object(state, with_changed_template(workload))
@@ -70,8 +80,23 @@ def losses_of_changes(
     replaced_later = (pod for rollout in controller.rollouts for pod in rollout.remaining_pods)
     stopped = state.stopped_pods
     return frozenset(
-        (*lost_claims(state, replaced_later), *lost_work(cluster, stopped.values()), *outages(cluster, stopped))
+        (
+            *lost_claims(state, replaced_later),
+            *lost_work(cluster, stopped.values()),
+            *outages(cluster, stopped),
+            *_deleted_unseen(cluster, state),
+        )
     )
+
+
+def _deleted_unseen(cluster: Store, state: ApiState) -> Iterator[ChangeLoss]:
+    """Yield the losses of the deleted workloads whose pods the input lacks. They may well be running."""
+    for key, obj in state.deleted_objects.items():
+        if isinstance(obj, WORKLOAD_TYPES) and not (obj.metadata.controller or cluster.descendant_pods(key)):
+            if isinstance(obj, Job) and not idle_reason(obj):
+                yield ChangeLoss(LossKind.JOB_PROGRESS, key.full_name)
+            elif isinstance(obj, ROLLOUT_KINDS) and replica_count(obj) != 0:
+                yield ChangeLoss(LossKind.OUTAGE, key.full_name)
 
 
 def losses_of_restart(cluster: Store, workload: WorkloadKey, *changes: Change) -> frozenset[ChangeLoss]:
