@@ -395,3 +395,13 @@ def test_volume_may_name_its_class_in_the_annotation():
     fixes = _suggested([node("n1"), _STATIC_CLASS, _claim(), volume], _mounting("data"))
 
     assert "Lower the size of PVC data to 4Gi" in [fix.text for fix in fixes]
+
+
+@pytest.mark.parametrize("is_in_use", [True, False])
+def test_terminating_pvc_is_recreated_only_if_no_running_pod_keeps_it(is_in_use):
+    claim = _claim(metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    other = pod("old", "n1", volumes=volumes if is_in_use else [])
+    fixes = _suggested([node("n1"), _class(), claim, other], _mounting("data"))
+
+    assert any("claim" in fix.kinds for fix in fixes) is not is_in_use

@@ -7,7 +7,7 @@ import itertools
 
 import pytest
 
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import Cluster, Pods
 from tests.support import cli, node_agents
 from tests.support import manifests as m
 from tests.support.cases import job, patched
@@ -26,7 +26,8 @@ WORKLOADS = {
     "bare-pod": lambda spec: m.pod("web", spec),
     "job": lambda spec: job("web", pod=spec),
 }
-CONTROLLED = list(WORKLOADS)[:-2]
+RESTARTABLE = list(WORKLOADS)[:-3]
+"""No edit helps the others: their pods are immutable, or cannot be replaced."""
 
 
 def start(cluster, name, total_cpu=3600, **fields):
@@ -84,7 +85,8 @@ def pods_return_after_drain(cluster, name):
 
 def only_node_is_drained(cluster, name):
     start(cluster, name)
-    cluster.apply(m.pdb("web", minAvailable=2))
+    if name != "bare-pod":  # which needs --force
+        cluster.apply(m.pdb("web", minAvailable=2))
     return "drain", "a1"
 
 
@@ -94,15 +96,56 @@ def selector_is_changed(cluster, name):
     return "gate", "-f", cluster.write(patched(start(cluster, name, 1000), spec=changes))
 
 
+def with_pod_fields(workload, **fields):
+    return patched(workload, spec={"template": {"spec": fields}})
+
+
+def template_has_typo(cluster, name):
+    workload = start(cluster, name, 1000, nodeSelector={"pool": "general"})
+    cluster.apply(with_pod_fields(workload, nodeSelector={"pool": "genral"}))
+    return ("explain",)
+
+
+def image_is_missing(cluster, name):
+    cluster.apply(with_pod_fields(start(cluster, name, 1000), **m.pod_spec(500, image=node_agents.UNREADY_IMAGE)))
+    (pod,) = (pod for pod in cluster.pods() if not node_agents.is_ready(pod))
+    status = {"containerStatuses": [{"name": "main", "state": {"waiting": {"reason": "ImagePullBackOff"}}}]}
+    cluster.plane.request("PATCH", f"{node_agents.pod_path(pod)}/status", {"status": status})
+    return ("explain",)
+
+
+def job_is_changed(cluster, name):
+    return "gate", "-f", cluster.write(with_pod_fields(start(cluster, name), **m.pod_spec(500)))
+
+
+def zone_came_later(cluster, name):
+    start(cluster, name, 1000, **m.zone_spread("web", matchLabelKeys=["pod-template-hash"]))
+    cluster.add_nodes("b1")
+    return "explain", "deploy/web"
+
+
+def node_is_dead(cluster, name):
+    start(cluster, name, terminationGracePeriodSeconds=1)
+    cluster.add_nodes("a2")
+    cluster.make_unreachable("a1")
+    cluster.expect(web=Pods(terminating=1))
+    return ("explain",)
+
+
 SITUATIONS = {
     neighbor_lacks_room: WORKLOADS,
-    replica_lacks_room: CONTROLLED,
-    rollout_lacks_room: ["rolling", "one-replica", "terminating-claim"],
-    volume_out_of_reach: ["one-stateful-replica", "when-scaled-delete"],
+    replica_lacks_room: RESTARTABLE,
+    rollout_lacks_room: ["rolling", "one-replica"],
+    volume_out_of_reach: ["one-stateful-replica"],
     replicas_together: ["rolling", "recreate"],
-    pods_return_after_drain: CONTROLLED,
+    pods_return_after_drain: RESTARTABLE,
     only_node_is_drained: WORKLOADS,
-    selector_is_changed: ["rolling", "recreate", "one-replica", "terminating-claim"],
+    selector_is_changed: ["rolling", "recreate", "one-replica"],
+    template_has_typo: ["rolling", "recreate", "one-replica", "when-scaled-delete"],
+    image_is_missing: ["rolling", "one-replica"],
+    job_is_changed: ["job"],
+    zone_came_later: ["rolling"],
+    node_is_dead: ["one-stateful-replica"],
 }
 
 
@@ -117,6 +160,10 @@ def offered_steps(cluster, arguments):
             offers.append((fix["kinds"], commands, [loss for step in fix["steps"] for loss in step["losses"]]))
     if drain := report.get("passesWith"):
         offers.append((drain["addedFlags"], [drain["command"]], drain["losses"]))
+    causes = (entry["cause"] for entry in report["blocked"])
+    offers += (("rollback", cause["commands"], []) for cause in causes if cause["nextStepTested"])
+    if (uneven := (report.get("running") or {}).get("uneven")) and uneven["restart"]:
+        offers.append(("restart", uneven["wording"]["commands"], []))
     return offers
 
 

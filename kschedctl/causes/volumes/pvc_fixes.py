@@ -26,7 +26,7 @@ from kschedctl.causes.volumes.unusable_pvc_fixes import (
     missing_ephemeral_fixes,
     recreate_claim,
 )
-from kschedctl.causes.volumes.valid_pvc_fixes import valid_claim_fixes
+from kschedctl.causes.volumes.valid_pvc_fixes import is_used_by_other_pods, valid_claim_fixes
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
@@ -114,6 +114,8 @@ def _fixes_for_claim(
         reason = f"it belongs to {owner.kind} {owner.name}" if owner else "it has no owner"
         return True, delete_conflicting_claim(context, claim_use, claim, reason)
     if problem in (VolumeClaimProblem.LOST, VolumeClaimProblem.DELETED):
+        if is_used_by_other_pods(context, claim_use):
+            return True, iter(())
         reason = "its volume is lost" if claim.status.phase == "Lost" else "it is being deleted"
         return True, recreate_claim(claim_use, claim, catalog, reason)
     is_unbound = problem is VolumeClaimProblem.UNBOUND

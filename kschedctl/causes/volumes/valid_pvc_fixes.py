@@ -99,7 +99,7 @@ def _replace_bound_claim(
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
             yield CandidateStep(FixKind.NEW_CLAIM, fix_text, edits)
-    elif not _is_used_by_other_pods(context, claim_use):
+    elif not is_used_by_other_pods(context, claim_use):
         step = delete_claim_and_data(context, claim)
         own_class = catalog.classes.get(claim_class_name(claim))
         yield step if own_class is None else _with_delayed_binding(step, own_class)
@@ -137,7 +137,8 @@ def _with_delayed_binding(step: CandidateStep, storage_class: StorageClass) -> C
     )
 
 
-def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
+def is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
+    """Return whether the pvc-protection finalizer would keep a deleted PVC for another pod."""
     user_ids = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
     return any(context.cluster.pods.records[pod_id].full_name != context.record.full_name for pod_id in user_ids)
 
