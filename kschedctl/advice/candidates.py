@@ -27,7 +27,7 @@ from kschedctl.causes.pools.new_node_fixes import new_node_fixes
 from kschedctl.causes.resources.device_fixes import device_fixes
 from kschedctl.causes.resources.eviction_fixes import eviction_fixes
 from kschedctl.causes.resources.request_fixes import resource_fixes
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of, pod_patches
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
 from kschedctl.causes.steps.edits import ObjectPatch
@@ -35,6 +35,7 @@ from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import highest_risk
 from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
 from kschedctl.causes.volumes.pvc_fixes import pvc_fixes
+from kschedctl.objects.json_patch import check_path
 from kschedctl.scheduler.cache.arrays import Ints
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[CandidateSteps]]
@@ -186,13 +187,28 @@ class CandidateGenerator:
         )
         return [(step,) for step in islice(steps, max_candidates)]
 
+    def _can_patch(self, steps: CandidateSteps) -> bool:
+        """Return whether the pod has the fields that some steps edit. Admission may have added a rule."""
+        try:
+            for patch in pod_patches(steps):
+                added_paths: tuple[str, ...] = ()
+                for operation in patch:
+                    if not operation["path"].startswith(added_paths):
+                        check_path(self._context.document, operation, is_complete=False)
+                    added_paths += (f"{operation['path']}/",)
+        except LookupError:
+            return False
+        return True
+
     def _candidates_per_generator(
         self, generators: Collection[_FixGenerator], node_rows: Ints
     ) -> list[list[CandidateSteps]]:
         """Return one list of candidates for each generator, without disruptive ones unless the limits allow them."""
         candidate_lists = []
         for generator in generators:
-            candidates = list(islice(generator(self._context, node_rows), _MAX_CANDIDATES_PER_FILTER))
+            candidates = list(
+                islice(filter(self._can_patch, generator(self._context, node_rows)), _MAX_CANDIDATES_PER_FILTER)
+            )
             if not self._limits.allow_disruptive:
                 candidates = [steps for steps in candidates if steps and highest_risk(steps) < Risk.DISRUPTIVE]
             if generator is attach_limit_fixes and pvc_fixes in generators:

@@ -14,7 +14,7 @@ from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.json_patch import Operation, add_op, remove_op
+from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import HostPort
 
@@ -66,8 +66,9 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> CandidateSt
     """
     operations: list[Operation] = []
     for containers_field, container_index, port_index in _port_locations(context, ports):
-        if "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]:
-            operations.append(remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort"))
+        removal = remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort")
+        if not context.spec.host_network or value_at(context.document, removal["path"]) is not None:
+            operations.append(removal)
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
     fix_text = f"Remove hostPort {ports_text}"
     if context.spec.host_network:

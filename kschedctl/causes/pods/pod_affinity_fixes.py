@@ -42,7 +42,7 @@ def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Candida
 
 def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
     """Yield one list of alternative fixes for each required affinity or anti-affinity term."""
-    affinity = context.spec.affinity
+    affinity = context.pod.spec.affinity
     if affinity is None:
         return
     rules_by_field = {"podAffinity": affinity.pod_affinity, "podAntiAffinity": affinity.pod_anti_affinity}
