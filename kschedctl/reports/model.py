@@ -403,7 +403,7 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         sources = ", ".join(self.source)
         if self.redacted:
             return f"{sources} (names are redacted)"
-        return f"{sources} (context {', '.join(self.snapshot_contexts)})" if self.snapshot_contexts else sources
+        return f"{sources} ({', '.join(self.snapshot_contexts)})" if self.snapshot_contexts else sources
 
     @property
     def unevaluated(self) -> list[str]:

@@ -39,7 +39,7 @@ def _annotations(scenario: ScenarioResult, advice: str) -> Iterator[str]:
         yield _workflow_command("notice", scenario.name, scenario.source, advice)
     for caveat in scenario.caveats:
         if not caveat.blocks:
-            level = "warning" if caveat.may_change_answer else "notice"
+            level = "warning" if caveat.may_change_answer or caveat.is_loss else "notice"
             yield _workflow_command(level, f"{scenario.name}: {CAVEAT_LABEL}", scenario.source, caveat.message)
 
 

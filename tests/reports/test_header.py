@@ -37,9 +37,9 @@ REPORTS = {
 def test_every_report_header_shows_snapshot_age(cluster, report):
     made = report(cluster)
 
-    assert header_line(made, TAKEN.replace(minute=4)).endswith("shop.json (context shop), taken 4 min ago")
-    assert header_line(made, TAKEN).endswith("shop.json (context shop), taken 0 s ago")
-    assert header_line(made).endswith("shop.json (context shop), taken 2026-03-01T10:00:00Z")
+    assert header_line(made, TAKEN.replace(minute=4)).endswith("shop.json (shop), taken 4 min ago")
+    assert header_line(made, TAKEN).endswith("shop.json (shop), taken 0 s ago")
+    assert header_line(made).endswith("shop.json (shop), taken 2026-03-01T10:00:00Z")
 
 
 def test_header_omits_unknown_snapshot_time():
