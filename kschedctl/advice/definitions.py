@@ -35,8 +35,9 @@ from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, Ev
 from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import pod_template
 
 
 def change_target(change: Change) -> Reference | None:
@@ -135,7 +136,16 @@ class Definitions(Struct, frozen=True, dict=True):
             required_object = _required_object(change)
             if required_object is not None and not self.has(required_object):
                 return False
+            if required_object is not None and self._edits_missing_template(change, required_object):
+                return False
         return bool(changes) and not any(self._removes_unwritten_field(change) for change in changes)
+
+    def _edits_missing_template(self, change: Change, target: Reference) -> bool:
+        """Return whether a change edits the pod template of a workload that the input has without one."""
+        workload = self.live_object(target)
+        if not isinstance(workload, WORKLOAD_TYPES) or pod_template(workload).spec.containers or self.file_of(target):
+            return False
+        return any("/template/spec/" in operation["path"] for operation in self.as_patch(change))
 
     def _removes_unwritten_field(self, change: Change) -> bool:
         """Return whether a patch of a manifest removes a field that only the live object has."""

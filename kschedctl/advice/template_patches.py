@@ -32,8 +32,6 @@ def translate_patches(patches: Sequence[Sequence[Operation]], pod: Any, template
 
     `pod` and `template` are JSON-like data, and stay unchanged.
     """
-    if patches and not template.get("spec"):
-        return None  # The input has the workload without its template.
     # Each operation builds on the earlier ones, so both copies are patched along the way.
     pod_copy = deepcopy(pod)
     template_copy = deepcopy(template)

@@ -71,8 +71,10 @@ def earlier_versions(
     if old_spec is None:
         return
     fields = compared_fields(workload)
+    if (spec := value_at(fields, "/spec/template/spec")) is None:
+        return  # The input has the workload without its template.
     if key.kind != "Deployment":
-        old_spec = _as_template_spec(old_spec, fields["spec"]["template"].get("spec", {}), key.kind)
+        old_spec = _as_template_spec(old_spec, spec, key.kind)
     yield EarlierVersion(apply_patch(fields, [add_op(old_spec, "spec", "template", "spec")]), "the running revision")
 
 

@@ -7,7 +7,6 @@ from copy import deepcopy
 import pytest
 
 from kschedctl.advice.patch_composition import compose_patches
-from kschedctl.advice.template_patches import translate_patches
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.costs import COSTS, cheapest_first, fix_cost
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
@@ -95,9 +94,3 @@ def test_fix_combinations_are_generated_cheapest_first():
 )
 def test_no_parts_yield_one_empty_combination_and_empty_part_none(parts, expected):
     assert list(cheapest_first(parts, COSTS)) == expected
-
-
-@pytest.mark.parametrize(("spec", "is_patched"), [({}, False), ({"containers": [{"name": "main"}]}, True)])
-def test_workload_without_a_template_gets_no_patch(spec, is_patched):
-    patches = [[add_op({"pool": "general"}, "spec", "nodeSelector")]]
-    assert translate_patches(patches, {"spec": {}}, {"spec": spec}) == (patches if is_patched else None)

@@ -5,6 +5,7 @@ import pytest
 from commands.program import COMMAND_SUMMARIES
 from tests.fuzz.damage.clusters import bundled_groups
 from tests.fuzz.damage.runs import QUESTIONS, run_seed
+from tests.support.cases import patched
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -32,3 +33,19 @@ def test_error_in_the_search_for_fixes_is_a_problem(monkeypatch):
     monkeypatch.setattr("kschedctl.advice.search.FixSearch.__init__", None)
 
     assert any(run_seed(seed, bundled_groups()).problems for seed in range(len(QUESTIONS)))
+
+
+def without_templates(intact, _):
+    """Drop the spec of every top-level workload, which random damage rarely does to the one that matters."""
+    kinds = ("Deployment", "StatefulSet", "DaemonSet")
+    items = [patched(obj, spec=None) if obj["kind"] in kinds else obj for obj in intact["items"]]
+    return intact | {"items": items}, ["all workloads: dropped /spec"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", range(4))
+def test_workloads_without_templates_cause_no_internal_error(batch, monkeypatch):
+    monkeypatch.setattr("tests.fuzz.damage.runs.damaged", without_templates)
+    for seed in range(batch * len(QUESTIONS), (batch + 1) * len(QUESTIONS)):
+        run = run_seed(seed, bundled_groups()[:1])
+        assert not run.problems, f"seed {seed}: {run}"
