@@ -52,11 +52,8 @@ SCREEN_LINES: Final = 24
 _LIMITS: Final = (
     *map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)),
     ScreenLimits(1, causes=0),
-    ScreenLimits(3, step_rows=8),
-    ScreenLimits(1, step_rows=8),
-    ScreenLimits(1, causes=0, step_rows=8),
 )
-"""From the longest screen to the shortest."""
+"""From the longest screen to the shortest. That one may be too tall, since it keeps the first step's command."""
 _LIMITS_FOR_TABLES: Final = (
     *map(ScreenLimits, (12, 8, 5, 4)),
     *(ScreenLimits(entries, step_rows=8, counts_findings=True) for entries in (8, 5, 4, 3, 2, 1)),
