@@ -44,7 +44,8 @@ def _entries_relied_on(document: Any, operation: Operation) -> list[tuple[str, A
     tokens = split_pointer(operation["path"])
     entries: list[tuple[str, Any]] = []
     for depth, token in enumerate(tokens):
-        parent, path = pointer(*tokens[:depth]), pointer(*tokens[: depth + 1])
+        parent = pointer(*tokens[:depth])
+        path = parent + pointer(token)
         entry = value_at(document, path)
         is_entry = token.isdecimal() and isinstance(value_at(document, parent), list) and entry is not None
         if is_entry and (isinstance(entry, dict) or not entries or _name_path(entries[-1][1])):

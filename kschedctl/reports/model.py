@@ -286,7 +286,7 @@ class Report(ReportObject, frozen=True, kw_only=True):
 
     def all_caveats(self) -> Sequence[Caveat]:
         """Return the findings of the checks."""
-        return [caveat for cluster in self.all_clusters() for caveat in cluster.caveats]
+        return cast("ClusterSummary", getattr(self, "cluster")).caveats  # noqa: B009
 
 
 def worst_answer(answers: Iterable[SimulatedAnswer]) -> SimulatedAnswer:

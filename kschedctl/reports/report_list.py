@@ -49,9 +49,11 @@ class ReportList:
         self._blocked = dict[NamedObject, Blocked]()
 
     def __iter__(self) -> Iterator[Any]:
-        for report in self._reports:
-            self._cluster = live_cluster(report)
-            report = addressed(report, self._cluster)
+        for index, report in enumerate(self._reports):
+            if index == 0:  # All items are about one cluster.
+                self._cluster = live_cluster(report)
+            if self._cluster is not None:
+                report = addressed(report, self._cluster)
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
                 self._own_fixes += report.fixes

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 from kschedctl.objects.apps import CronJob, Job, ReplicationController
@@ -166,7 +167,7 @@ class PodsByWorkload:
 
     def pods_owned_by(self, owner_key: WorkloadKey) -> list[Pod]:
         """Return the pods that have `owner_key` in their owner chain, sorted by name."""
-        return sorted(self._pods_by_owner.get(owner_key, {}).values(), key=lambda pod: pod.name)
+        return sorted(self._pods_by_owner.get(owner_key, {}).values(), key=attrgetter("metadata.name"))
 
     def _pod_buckets(self, pod: Pod) -> list[dict[str, Pod]]:
         if pod.metadata.controller is None:
