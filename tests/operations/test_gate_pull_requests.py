@@ -298,8 +298,8 @@ def test_oversized_comment_is_cut_outside_of_its_folds(gate, monkeypatch):
 
 
 def test_names_stay_text_in_the_comment(gate):
-    field = "</details><img src=x> @team https://example.com www.example.com :tada: &lt; [a](b)"
-    comment = gate([], [app("web", **{field: 1})], "-o", "markdown")[0].out
+    name = "</details><img src=x> @team https://example.com www.example.com :tada: &lt; [a](b)"
+    comment = gate([], [app("web", schedulerName=name)], "--no-fixes", "-o", "markdown")[0].out
 
     assert "example.com" in comment
     assert not re.search(r"(?<!\\)<img|@team|://|www\.|:tada:|&lt;|(?<!\\)\[a", comment)
