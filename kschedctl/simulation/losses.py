@@ -102,11 +102,13 @@ def _deleted_by_retention_policy(state: ApiState) -> Iterator[tuple[Key, str]]:
             reason = _UNKNOWN_POLICY
         else:
             continue
-        for pod in state.loaded.pods_of(old):
-            if deleted or pod_ordinal(pod.name) not in desired_ordinals(new):
+        pods = state.loaded.pods_of(old)
+        bound = {pod_ordinal(pod.name) for pod in pods if pod.spec.node_name}
+        for ordinal in sorted({*desired_ordinals(old), *(pod_ordinal(pod.name) for pod in pods)}):
+            if deleted or ordinal not in desired_ordinals(new):
                 for template in old.spec.volume_claim_templates:
-                    name = f"{template.name}-{pod.name}"
-                    if pod.spec.node_name or state.loaded.find(PersistentVolumeClaim, name, old.namespace):
+                    name = f"{template.name}-{old.name}-{ordinal}"
+                    if ordinal in bound or state.loaded.find(PersistentVolumeClaim, name, old.namespace):
                         yield (old.namespace, name), reason
 
 

@@ -75,6 +75,16 @@ STEPS = {
     "whenScaled in a rollout": (database("a1", "a2", whenScaled="Delete"), edit("StatefulSet/db"), set()),
     "whenDeleted in a scale-down": (database("a1", "a2", whenDeleted="Delete"), SCALE_DOWN, set()),
     "whenDeleted": (database("a1", whenDeleted="Delete"), Delete("shop/sts/db"), {"data data-db-0", "outage db"}),
+    "whenDeleted of an absent replica": (
+        [obj for obj in database("a1", "a2", whenDeleted="Delete") if obj["metadata"]["name"] != "db-1"],
+        Delete("shop/sts/db"),
+        {"data data-db-0", "data data-db-1", "outage db"},
+    ),
+    "whenScaled of an input without pods": (
+        [obj for obj in database("a1", "a2", whenScaled="Delete") if obj["kind"] != "Pod"],
+        SCALE_DOWN,
+        {"data data-db-1"},
+    ),
     "whenScaled in a deletion": (database("a1", whenScaled="Delete"), Delete("shop/sts/db"), {"outage db"}),
     "last holder": (
         [*volume(**TERMINATING), *app("web", "a1", "", pod=MOUNT)],
