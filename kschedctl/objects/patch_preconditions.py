@@ -35,7 +35,7 @@ def with_preconditions(document: Any, operations: Sequence[Operation]) -> list[O
 
 
 def overwrites_list(document: Any, operation: Operation) -> bool:
-    """Return whether an operation writes a whole list anew, and so would undo any later edit of that list."""
+    """Return whether an operation replaces a whole list, and so would undo any later edit of that list."""
     return isinstance(operation.get("value"), list) and isinstance(value_at(document, operation["path"]), list)
 
 

@@ -4,7 +4,7 @@ import uuid
 
 from tests.support import manifests as m
 from tests.support import node_agents
-from tests.support.node_agents import condition, is_ready, is_terminating, pod_path
+from tests.support.node_agents import EXCLUSIVE_VOLUME_LABEL, condition, is_ready, is_terminating, pod_path
 
 WORKLOAD_PATHS = (
     *(
@@ -64,7 +64,8 @@ def _versions(plane, namespace):
 
 
 def _pod_is_current(pod):
-    if pod["status"]["phase"] != "Pending":
+    may_wait_on_node = pod["spec"].get("nodeName") and EXCLUSIVE_VOLUME_LABEL in pod["metadata"].get("labels", {})
+    if pod["status"]["phase"] != "Pending" or may_wait_on_node:
         return True
     return condition(pod, "PodScheduled").get("status") == "False" and not pod["status"].get("nominatedNodeName")
 

@@ -132,7 +132,19 @@ def node_is_dead(cluster, name):
     return ("explain",)
 
 
+def old_pod_holds_volume(cluster, name):
+    cluster.add_nodes("a1")
+    workload = WORKLOADS[name](m.pod_spec(3600, **MOUNT))
+    cluster.apply(m.storage_class(), patched(CLAIM, spec=m.CLAIM_SPEC), workload)
+    cluster.settle(lambda: cluster.nodes_of("web"))
+    cluster.add_nodes("a2")
+    labels = {"labels": {node_agents.EXCLUSIVE_VOLUME_LABEL: "true"}}
+    cluster.apply(patched(workload, spec={"template": {"metadata": labels}}))
+    return ("explain",)
+
+
 SITUATIONS = {
+    old_pod_holds_volume: ["one-replica"],
     neighbor_lacks_room: WORKLOADS,
     replica_lacks_room: RESTARTABLE,
     rollout_lacks_room: ["rolling", "one-replica"],

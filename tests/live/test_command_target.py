@@ -27,7 +27,7 @@ def options_of_commands(text):
     return set(re.findall(r"kubectl ((?:--\S+ \S+ )*)(?:create|get|patch) ", text))
 
 
-@pytest.mark.parametrize("command", ["explain", "gate"])
+@pytest.mark.parametrize("command", [pytest.param("explain", marks=pytest.mark.slow), "gate"])
 @pytest.mark.parametrize("output", ["wide", "json", "html"])
 def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
     result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)

@@ -4,6 +4,8 @@ from tests.support.manifests import CSI_DRIVER, ZONE, zonal_volume
 
 UNREADY_IMAGE = "example.com/never-ready:1"
 """A pod with this image runs but fails its readiness probe."""
+EXCLUSIVE_VOLUME_LABEL = "example.com/exclusive-volume"
+"""A pod with this label does not start while a pod on another node uses one of its PVCs."""
 
 _RACES = (404, 409)  # the object changed after it was listed; the next sync retries
 
@@ -28,7 +30,10 @@ def sync(plane, csi_driver=CSI_DRIVER) -> bool:
     """Start and stop the pods of Ready nodes and provision volumes. Return whether there was any work."""
     nodes = {node["metadata"]["name"]: node for node in plane.items("/api/v1/nodes") if is_ready(node)}
     worked = False
-    for pod in plane.items("/api/v1/pods"):
+    pods = plane.items("/api/v1/pods")
+    for pod in pods:
+        if _waits_for_volume(pod, pods):
+            continue
         if pod["spec"].get("nodeName") in nodes and (is_terminating(pod) or pod["status"]["phase"] == "Pending"):
             (_stop_pod if is_terminating(pod) else start_pod)(plane, pod)
             worked = True
@@ -40,6 +45,14 @@ def sync(plane, csi_driver=CSI_DRIVER) -> bool:
             plane.request("POST", "/api/v1/persistentvolumes", volume, allow=_RACES)
             worked = True
     return worked
+
+
+def _waits_for_volume(pod, pods):
+    if is_terminating(pod) or EXCLUSIVE_VOLUME_LABEL not in pod["metadata"].get("labels", {}):
+        return False
+    claims = [volume for volume in pod["spec"]["volumes"] if "persistentVolumeClaim" in volume]
+    others = (other["spec"] for other in pods if other["spec"].get("nodeName") != pod["spec"].get("nodeName"))
+    return any(volume in claims for spec in others for volume in spec.get("volumes", ()))
 
 
 def remove_pod(plane, pod):
