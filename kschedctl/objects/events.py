@@ -7,19 +7,38 @@ from kschedctl.objects.meta import Int32, KubeObject, TopLevel
 
 ROUTINE_REASONS: Final = (
     # kube-scheduler, the kubelet and CNI plugins
-    *("Scheduled", "Pulling", "Pulled", "Created", "Started", "Killing", "Unhealthy", "ProbeWarning"),
+    *("Scheduled", "Pulled", "Created", "Started", "Killing", "Unhealthy", "ProbeWarning"),
     *("SandboxChanged", "DNSConfigForming", "AddedInterface"),
     *("NodeHasSufficientMemory", "NodeHasNoDiskPressure", "NodeHasSufficientPID", "NodeAllocatableEnforced"),
     # kube-controller-manager
     *("SuccessfulCreate", "SuccessfulDelete", "ScalingReplicaSet", "Completed", "SawCompletedJob"),
-    *("SuccessfulRescale", "SuccessfulAttachVolume", "RegisteredNode", "NoPods", "LeaderElection"),
+    *("SuccessfulRescale", "RegisteredNode", "NoPods", "LeaderElection"),
     # Kyverno
     *("PolicyApplied", "PolicyViolation"),
 )
 """Frequent reasons that never say why a pod is missing. Every other reason is read, including those of add-ons."""
 PREEMPTED: Final = "Preempted"
 """The reason of the Event that a scheduler records on a victim. Its `related` object is the preemptor."""
+ATTACHED: Final = "SuccessfulAttachVolume"
+PULLING: Final = "Pulling"
+CHANGING_OWNERSHIP: Final = "VolumePermissionChangeInProgress"
+SETUP_REASONS: Final = (
+    *("NetworkNotReady", "FailedAttachVolume", "FailedMount", "FailedMapVolume", CHANGING_OWNERSHIP),
+    "FailedCreatePodSandBox",
+)
+"""The Warnings about what a pod needs before its images. `ATTACHED` and `PULLING` are read since they can end one."""
+_VOLUME: Final = re.compile(r'for volume "([^"]+)"')
+_IMAGE: Final = re.compile(r'image "([^"]+)"')
+_VAGUE: Final = re.compile(
+    r'^Error: \w+$|^Back-off pulling image "[^"]*"$|^[Bb]ack-off (\S+ )?restarting failed container'
+    r"|(timed out waiting for the condition|context deadline exceeded)$"
+)
 _POD_REFUSAL: Final = re.compile(r'\bpods? "[^"]*" is (forbidden|invalid)', re.IGNORECASE)
+
+
+def is_vague(message: str) -> bool:
+    """Return whether a message only says that something is retried or has timed out."""
+    return _VAGUE.search(message) is not None
 
 
 class InvolvedObject(KubeObject, frozen=True):
@@ -67,6 +86,16 @@ class CoreEvent(TopLevel, frozen=True):
     def component(self) -> str:
         """The reporting component, such as `default-scheduler`, `cluster-autoscaler` or `karpenter`."""
         return self.source.component or self.reporting_component
+
+    @property
+    def volume(self) -> str:
+        """The volume that its message names, if any."""
+        return match[1] if (match := _VOLUME.search(self.message)) else ""
+
+    @property
+    def image(self) -> str:
+        """The container image that its message names, if any. A sandbox has an image of its own."""
+        return match[1] if self.reason not in SETUP_REASONS and (match := _IMAGE.search(self.message)) else ""
 
     @property
     def is_failed_create(self) -> bool:

@@ -1,7 +1,7 @@
 """Pods: the fields of `spec` and `status` that scheduling, preemption or admission read."""
 
 from collections.abc import Callable, Iterator
-from typing import Self
+from typing import Final, Self
 
 from msgspec.structs import replace
 
@@ -9,6 +9,9 @@ from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadCo
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
 from kschedctl.objects.pod_volumes import Volume
+
+STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
+"""The waiting reasons of a container that is starting normally."""
 
 
 class SchedulingGate(KubeObject, frozen=True):
@@ -103,9 +106,17 @@ class PodSpec(KubeObject, frozen=True):
 
 
 class ContainerStateWaiting(KubeObject, frozen=True):
-    """`state.waiting` of a container. Its free-text message is not read."""
+    """`state.waiting` of a container. Its message is untrusted text."""
 
     reason: str = ""
+    message: str = ""
+
+
+class ContainerStateTerminated(KubeObject, frozen=True):
+    """`state.terminated` of a container. Its message is never read, since the container can write anything there."""
+
+    reason: str = ""
+    exit_code: Int32 = 0
 
 
 class ContainerStateRunning(KubeObject, frozen=True):
@@ -117,15 +128,17 @@ class ContainerState(KubeObject, frozen=True):
 
     waiting: ContainerStateWaiting | None = None
     running: ContainerStateRunning | None = None
+    terminated: ContainerStateTerminated | None = None
 
 
 class ContainerStatus(KubeObject, frozen=True):
-    """A container's actual resources, or the reason it has not started."""
+    """A container's actual resources, and why it waits or has ended."""
 
     name: str = ""
     resources: ResourceRequirements | None = None
     allocated_resources: ResourceList = {}
     state: ContainerState | None = None
+    last_state: ContainerState = ContainerState()
 
     @property
     def is_running(self) -> bool:
@@ -136,6 +149,18 @@ class ContainerStatus(KubeObject, frozen=True):
     def waiting_reason(self) -> str:
         """`state.waiting.reason`, or "" if the container is not waiting."""
         return self.state.waiting.reason if self.state and self.state.waiting else ""
+
+    @property
+    def failure_reason(self) -> str:
+        """The waiting reason, unless the container is starting normally."""
+        return "" if (reason := self.waiting_reason) in STARTING_REASONS else reason
+
+    @property
+    def last_exit(self) -> ContainerStateTerminated | None:
+        """How the container last ended, unless it has completed and is not being restarted."""
+        terminated = (self.state.terminated if self.state else None) or self.last_state.terminated
+        is_failure = terminated and (terminated.exit_code or terminated.reason == "OOMKilled" or self.failure_reason)
+        return terminated if is_failure else None
 
 
 class PodResourceClaimStatus(KubeObject, frozen=True):
@@ -214,6 +239,11 @@ class PodStatus(KubeObject, frozen=True):
     """Why the kubelet rejected or evicted the pod, such as `OutOfcpu`."""
     message: str = ""
     """The kubelet's words for `reason`. A snapshot keeps them only for an evicted pod."""
+
+    @property
+    def all_container_statuses(self) -> tuple[ContainerStatus, ...]:
+        """The statuses of the init containers, followed by those of the containers."""
+        return (*self.init_container_statuses, *self.container_statuses)
 
 
 class Pod(TopLevel, frozen=True):

@@ -7,7 +7,16 @@ from typing import Final
 
 from msgspec import field
 
-from kschedctl.objects.meta import Int32, KubeObject, LabelSelector, OpaqueField, RawQuantity, ResourceList, TopLevel
+from kschedctl.objects.meta import (
+    Int32,
+    KubeObject,
+    LabelSelector,
+    OpaqueField,
+    RawQuantity,
+    ResourceList,
+    TimedCondition,
+    TopLevel,
+)
 
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
@@ -93,6 +102,7 @@ class HorizontalPodAutoscalerStatus(KubeObject, frozen=True):
 
     current_metrics: tuple[AutoscalerMetric, ...] | None = None
     current_cpu_utilization_percentage: Int32 | None = field(default=None, name="currentCPUUtilizationPercentage")
+    conditions: tuple[TimedCondition, ...] = ()
 
 
 class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):

@@ -57,6 +57,11 @@ class RecordedPreemptions:
         store = self.records.store
         if (pod := store.find(Pod, name, namespace)) is not None:
             return store.workload_of(pod)
+        controller = self.controller_of(namespace, name, stem)
+        return self._root_by_controller[controller] if controller else WorkloadKey("Pod", namespace, name)
+
+    def controller_of(self, namespace: str, name: str, stem: str) -> WorkloadKey | None:
+        """Return the controller that gives its pods such a name, if the input shows one."""
         job_name, _, index = stem.rpartition("-")
         controllers = [WorkloadKey(kind, namespace, stem) for kind in _NAME_GENERATING_KINDS]
         controllers += [WorkloadKey("StatefulSet", namespace, stem)] if name.rpartition("-")[2].isdecimal() else []
@@ -66,7 +71,7 @@ class RecordedPreemptions:
             controllers += (
                 key for key in roots if key.namespace == namespace and key.name.startswith(name[:_MAX_PREFIX_LENGTH])
             )
-        return next((roots[key] for key in controllers if key in roots), WorkloadKey("Pod", namespace, name))
+        return next((key for key in controllers if key in roots), None)
 
     @cached_property
     def _root_by_controller(self) -> dict[WorkloadKey, WorkloadKey]:

@@ -15,13 +15,15 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet
-from kschedctl.objects.events import CoreEvent
+from kschedctl.objects.events import CHANGING_OWNERSHIP, PULLING, CoreEvent, is_vague
 from kschedctl.objects.meta import TimedCondition, TopLevel
 from kschedctl.objects.phrases import duration_phrase
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import STARTING_REASONS as STARTING_REASONS
+from kschedctl.objects.pod import ContainerStatus, Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
+from kschedctl.simulation.ended_events import has_ended, is_image_failure
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.input_time import InputTime, input_time
@@ -41,9 +43,9 @@ SLOW_GRACE: Final = 300
 SILENT_GRACE: Final = 600
 """How long a step may take without any warning. It is the default `progressDeadlineSeconds`."""
 
-STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
-"""The waiting reasons of a container that is starting normally."""
 SCALE_UP_REASONS: Final = ("TriggeredScaleUp", "Nominated")
+_PROGRESS: Final = (PULLING, CHANGING_OWNERSHIP)
+"""The Events of a slow step that has not failed."""
 _PVC_FAILURES: Final = ("FailedBinding", "ExternalProvisioning")
 """Normal Events that explain a PVC which stays Pending."""
 _POD_ENDINGS: Final = re.compile(r"^$|Evict|Preempt|Shutdown|Terminat|Deadline|NodeLost|OOMKilled|^Error$")
@@ -168,7 +170,8 @@ class Records:
             _event_record(key, event)
             for event in events
             if (epoch_seconds(event.last_seen) or changed) >= changed
-            and (not metadata.uid or event.involved_object.uid in ("", metadata.uid))
+            # A kubelet gives its node's name as the UID.
+            and (not metadata.uid or event.involved_object.uid in ("", metadata.uid, metadata.name))
         ]
 
     def condition(self, obj: TopLevel, type_: str, status: str = "True") -> Record | None:
@@ -177,7 +180,7 @@ class Records:
         for condition in () if is_status_outdated(obj) else conditions:
             if (condition.type, condition.status) == (type_, status):
                 time = getattr(condition, "last_transition_time", None)
-                return _record(key_of(obj), condition.reason or type_, condition.message, time=time)
+                return quoted_record(key_of(obj), condition.reason or type_, condition.message, time=time)
         return None
 
     def refusal(self, controller: Workload) -> Record | None:
@@ -197,7 +200,9 @@ class Records:
         """Return why a Deployment cannot create the ReplicaSet of its template."""
         if not isinstance(workload, Deployment) or (condition := replica_set_error(workload)) is None:
             return None
-        return _record(key_of(workload), condition.reason, condition.message, time=condition.last_transition_time)
+        return quoted_record(
+            key_of(workload), condition.reason, condition.message, time=condition.last_transition_time
+        )
 
     def kubelet_rejection(self, controller: Workload) -> Record | None:
         """Return why kubelets keep rejecting a controller's pods, if none has become ready since."""
@@ -209,7 +214,7 @@ class Records:
         if created_after(ready_pods, epoch_seconds(pod.metadata.creation_timestamp)):
             return None
         event = next((event for event in self.events_of(pod) if event.reason == pod.status.reason), None)
-        return event or _record(key_of(pod), pod.status.reason, "", "kubelet")
+        return event or quoted_record(key_of(pod), pod.status.reason, pod.status.message, "kubelet")
 
     @cached_property
     def _rejected_pods(self) -> dict[WorkloadKey, list[Pod]]:
@@ -218,7 +223,7 @@ class Records:
             if (
                 type(pod) is Pod
                 and pod.status.phase == "Failed"
-                and not _POD_ENDINGS.search(pod.status.reason)
+                and _was_rejected(pod)
                 and (owner := pod.metadata.controller) is not None
                 and not self.is_older(SILENT_GRACE, pod.metadata.creation_timestamp)
             ):
@@ -263,19 +268,32 @@ class Records:
         scale_up = next((index for index, event in enumerate(events) if event.reason in SCALE_UP_REASONS), len(events))
         return [*filter(None, map(self.pvc_failure, self.pvcs_of(pod))), *events[: scale_up + 1]]
 
+    def of_bound_pod(self, pod: Pod) -> list[Record]:
+        """Return the Events of a bound pod that it has not got past, the most specific first."""
+        records = self.events_of(pod)
+        events = [record.event for record in records if record.event]
+        pv_names = [pvc.spec.volume_name for pvc in self.pvcs_of(pod)] if events else []
+        current = (record for record in records if record.event and not has_ended(record.event, pod, events, pv_names))
+        # A failed attachment also makes the mount time out.
+        return sorted(current, key=lambda record: (record.reason != "FailedAttachVolume", is_vague(record.message)))
+
+    def container_failures(self, pod: Pod) -> list[Record]:
+        """Return a record for each container that cannot start or has failed, those that wait first."""
+        statuses = [
+            status for status in pod.status.all_container_statuses if status.failure_reason or status.last_exit
+        ]
+        events = self.of_bound_pod(pod) if statuses else []
+        statuses.sort(key=lambda status: not status.failure_reason)
+        return [_container_record(pod, status, events) for status in statuses]
+
     def start_failure(self, pod: Pod) -> Record | None:
         """Return why a bound pod does not run, or None if it does or may simply need more time."""
         status = pod.status
-        containers = (*status.init_container_statuses, *status.container_statuses)
-        reasons = [reason for container in containers if (reason := container.waiting_reason)]
-        failed_reason = next((reason for reason in reasons if reason not in STARTING_REASONS), None)
-        if failed_reason is None and status.phase != "Pending":
+        if any(container.failure_reason for container in status.all_container_statuses):
+            return self.container_failures(pod)[0]
+        if status.phase != "Pending":
             return None
-        warnings = [event for event in self.events_of(pod) if event.is_warning and event.reason != "FailedScheduling"]
-        if failed_reason is not None:
-            # The kubelet's Events say `Failed` or `BackOff`, and the container's state has the real reason.
-            details = [event for event in warnings if event.reason in ("Failed", "InspectFailed")]
-            return _record(key_of(pod), failed_reason, details[0].message if details else "", "kubelet")
+        warnings = [event for event in self.of_bound_pod(pod) if event.is_warning and event.reason not in _PROGRESS]
         age = self.age(status.start_time or pod.metadata.creation_timestamp)
         if any(container.is_running for container in status.init_container_statuses):
             warnings = []  # its volumes and its sandbox are ready by now
@@ -287,8 +305,7 @@ class Records:
                 if event.reason == "FailedAttachVolume" or not self.is_older(age - RETRY_GRACE / 2, event.time)
             ]
         if warnings and (age is None or age > RETRY_GRACE):
-            # A failed attachment also makes the mount time out.
-            return next((event for event in warnings if event.reason == "FailedAttachVolume"), warnings[0])
+            return warnings[0]
         return self.slow_start(pod) if age is not None and age > SILENT_GRACE else None
 
     def slow_start(self, pod: Pod) -> Record | None:
@@ -297,7 +314,10 @@ class Records:
         age = self.age(status.start_time or pod.metadata.creation_timestamp) or 0
         if status.phase != "Pending" or age <= SLOW_GRACE:
             return None
-        containers = (*status.init_container_statuses, *status.container_statuses)
+        containers = status.all_container_statuses
+        progress = next((event for event in self.of_bound_pod(pod) if event.reason in _PROGRESS), None)
+        if progress is not None and not any(container.is_running for container in containers):
+            return progress
         reason = next((container.waiting_reason for container in containers if container.waiting_reason), "Pending")
         return Record(key_of(pod), reason, f"has not started for {duration_phrase(age)}")
 
@@ -333,6 +353,47 @@ def is_supplied(record: Record, manifests: Iterable[SkippedObject]) -> bool:
     )
 
 
+def _was_rejected(pod: Pod) -> bool:
+    """Return whether a Failed pod never ran. A kubelet under pressure rejects pods with the reason Evicted."""
+    if pod.status.reason == "Evicted":
+        return pod.status.message.startswith(("Pod was rejected", "Pod The node"))
+    return not _POD_ENDINGS.search(pod.status.reason)
+
+
+def _container_record(pod: Pod, status: ContainerStatus, events: Sequence[Record]) -> Record:
+    """Return a container's state, with the most specific words that the kubelet has for it."""
+    reason = status.failure_reason
+    last_exit = status.last_exit
+    if not reason and last_exit:
+        return quoted_record(key_of(pod), last_exit.reason or "Terminated", _exit_fields(pod, status), "kubelet")
+    other_images = {container.image for container in pod.spec.all_containers}
+    other_images -= {container.image for container in pod.spec.all_containers if container.name == status.name}
+    messages = [status.state.waiting.message] if status.state and status.state.waiting else []
+    for record in events:
+        image = record.event.image if record.event else ""
+        is_own = not image or (is_image_failure(reason) and image not in other_images)
+        messages += [record.message] if is_own and record.reason in ("Failed", "InspectFailed") else []
+    if reason == "CrashLoopBackOff" and last_exit:
+        # Only an Event says why a program could not be started at all.
+        has_run = last_exit.reason not in ("StartError", "ContainerCannotRun")
+        messages.insert(0 if has_run else len(messages), _exit_fields(pod, status))
+    return quoted_record(key_of(pod), reason, min(filter(None, messages), key=is_vague, default=""), "kubelet")
+
+
+def _exit_fields(pod: Pod, status: ContainerStatus) -> str:
+    """Return the fields that describe a container's last exit. They stand in for its message, which is not read."""
+    if (last_exit := status.last_exit) is None:
+        return ""
+    limits = next((spec.resources.limits for spec in pod.spec.all_containers if spec.name == status.name), {})
+    fields = {
+        "container": status.name,
+        "lastState": last_exit.reason if status.failure_reason else "",
+        "exitCode": str(last_exit.exit_code),
+        "limits.memory": limits.get("memory") if last_exit.reason == "OOMKilled" else "",
+    }
+    return " ".join(f"{name}={value}" for name, value in fields.items() if value)
+
+
 def _is_refusal(record: Record) -> bool:
     """Return whether an Event about a workload says that its controller fails to create pods."""
     kind = record.subject.kind
@@ -343,10 +404,13 @@ def _is_refusal(record: Record) -> bool:
 
 
 def _event_record(subject: WorkloadKey, event: CoreEvent) -> Record:
-    record = _record(subject, event.reason, event.message, event.component, event.last_seen)
+    record = quoted_record(subject, event.reason, event.message, event.component, event.last_seen)
     return replace(record, is_warning=event.type != "Normal", event=event)
 
 
-def _record(subject: WorkloadKey, reason: str, message: str, component: str = "", time: str | None = None) -> Record:
+def quoted_record(
+    subject: WorkloadKey, reason: str, message: str, component: str = "", time: str | None = None
+) -> Record:
+    """Return a record whose message is one line of limited length."""
     message = " ".join(_CREATE_PREFIX.sub("", bounded(message)).split())
     return Record(subject, bounded(reason), message, component, time if epoch_seconds(time) else None)

@@ -13,7 +13,16 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.events import PREEMPTED, ROUTINE_REASONS, CoreEvent, InvolvedObject
+from kschedctl.objects.events import (
+    ATTACHED,
+    PREEMPTED,
+    PULLING,
+    ROUTINE_REASONS,
+    SETUP_REASONS,
+    CoreEvent,
+    InvolvedObject,
+    is_vague,
+)
 from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, kind_of
@@ -73,7 +82,7 @@ def bounded(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
 
 
 class Evidence:
-    """The CRDs, the control plane's Leases, and the latest Event for each object, reason and reporting component."""
+    """The CRDs, the control plane's Leases, and the latest Event for each object, reason, component and topic."""
 
     def __init__(self) -> None:
         self._events: dict[tuple[object, ...], CoreEvent] = {}
@@ -82,8 +91,13 @@ class Evidence:
 
     @property
     def objects(self) -> list[TopLevel]:
-        """The objects, each name once."""
-        events = {event.full_name: event for event in self._events.values()}
+        """The objects, each name once. A success is kept only for a pod with a Warning that it may end."""
+        held_up = {_subject(event) for event in self._events.values() if event.reason in SETUP_REASONS}
+        events = {
+            event.full_name: event
+            for event in self._events.values()
+            if event.reason not in (ATTACHED, PULLING) or _subject(event) in held_up
+        }
         return [*self._definitions.values(), *events.values(), *self._leases.values()]
 
     def add(self, api_version: str, kind: str, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> None:
@@ -123,9 +137,7 @@ class Evidence:
         reason = event.reason or ("Warning" if event.type == "Warning" else "")  # the API does not require one
         if reason in _ROUTINE or not (event.name and reason and involved.name):
             return
-        # Cluster Autoscaler reports on all node groups through one ConfigMap.
-        topic = event.message if involved.kind == "ConfigMap" else ""
-        key = (involved.kind, involved.namespace, involved.name, reason, event.component, topic)
+        key = (*_subject(event), reason, event.component, _topic(event))
         earlier = self._events.get(key)
         if earlier is None or (epoch_seconds(event.last_seen) or 0) >= (epoch_seconds(earlier.last_seen) or 0):
             self._events[key] = replace(
@@ -140,6 +152,20 @@ class Evidence:
                 source=replace(event.source, component=bounded(event.component, _MAX_WORD_LENGTH)),
                 reporting_component="",
             )
+
+
+def _subject(event: CoreEvent) -> tuple[str, str, str]:
+    involved = event.involved_object
+    return involved.kind, involved.namespace, involved.name
+
+
+def _topic(event: CoreEvent) -> object:
+    """Return what keeps an Event from replacing an earlier one with the same reason."""
+    if event.involved_object.kind == "ConfigMap":  # Cluster Autoscaler reports on all node groups through one
+        return event.message
+    if event.involved_object.kind != "Pod" or event.reason in ("FailedScheduling", PULLING):
+        return None
+    return event.volume or event.image, is_vague(event.message)
 
 
 def is_eviction_event(event: CoreEvent) -> bool:
