@@ -1,16 +1,17 @@
 """Reduce reports to a tool result of bounded size."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import zip_longest
 from typing import Any, Final
 
 from msgspec import json, to_builtins
+from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.diagnostic.paragraphs import step_paragraphs
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Blocked, Caveat, NoNodeGroup
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
@@ -30,6 +31,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
     answers = []
     risks = []
     pools = []
+    refusals = list[NoNodeGroup]()
     findings = list[Caveat]()
     for report in reports:
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | _in_words(report))
@@ -37,6 +39,7 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
             answers[-1] |= _part(report, "state", "node", "workloads")
         risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
         findings += report.findings
+        refusals += (group for each in report.all_clusters() if each.scale_up for group in each.scale_up.no_node)
         if isinstance(report, CapacityOverview):
             pools += report.pools
     summary = reports.summary
@@ -51,7 +54,9 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
     }
     details = {
         "answers": map(shortened, answers),
-        "blocked": map(shortened, to_builtins(summary.blocked)),
+        "blocked": map(shortened, to_builtins([replace(entry, facts=None) for entry in summary.blocked])),
+        "facts": (table for entry in summary.blocked for table in _fact_tables(entry)),
+        "noNewNode": (_part(group, "workloads", "reasons") for group in refusals),
         "findings": (_part(finding, "code", "weight", "message", "workloads", "nextStep") for finding in findings),
         "fixes": map(_fix, summary.fixes),
         "pools": map(_pool, pools),
@@ -72,6 +77,14 @@ def _in_words(report: Any) -> dict[str, Any]:
         "evidence": [*diagnostic.warnings, *diagnostic.evidence],
         "nextStep": step if len(step) <= _MAX_TEXT else "",  # a part of a command must not be run
     }
+
+
+def _fact_tables(entry: Blocked) -> Iterator[dict[str, Any]]:
+    """Yield each table of facts alone, so that a large one cannot crowd out the others."""
+    tables = shortened(to_builtins(entry.facts) or {})
+    workload = to_builtins(entry.workload)
+    rejected = tables.pop("nodesFor", workload)
+    return ({"workload": rejected if name == "nodes" else workload, name: rows} for name, rows in tables.items())
 
 
 def _fix(fix: FixReport) -> dict[str, Any]:

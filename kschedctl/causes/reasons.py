@@ -58,6 +58,9 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
     closest_free: Annotated[int | None, doc("For quantities: the most that is free on the closest nodes.")] = None
     max_allocatable: Annotated[int | None, doc("For quantities: the size of the largest remaining node.")] = None
     requirement: Annotated[str, doc("`text` without what the nodes have. Empty if that is no shorter.")] = ""
+    comparisons: Annotated[
+        dict[str, str], doc("A more exact `text` for the nodes that share all their reasons, by the first of them.")
+    ] = {}
 
     @property
     def marks_foreign_nodes(self) -> bool:

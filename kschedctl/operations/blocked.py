@@ -31,7 +31,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of, workload_of_pod
-from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.facts.build import reports_with_facts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes
 from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
@@ -113,7 +113,7 @@ def _diagnose_pod(cluster: Cluster, session: Session, pod: PodRecord) -> Blocked
 def with_blocked(report: ReportT, cluster: BlockedCluster, found: Iterable[BlockedWorkload] = ()) -> ReportT:
     """Return a report with the workloads that its findings block. `found` has the simulation's causes."""
     entries = named_by_findings(found, report.findings, report.all_caveats())
-    return replace(report, blocked_workloads=list(map(blocked_report, blocked_workloads(entries, cluster))))
+    return replace(report, blocked_workloads=reports_with_facts(blocked_workloads(entries, cluster), cluster))
 
 
 def named_by_findings(
@@ -289,4 +289,4 @@ def with_blocked_pod(
     else:
         entry = blocked_by_finding(refusal or blockers[0], key)
     entries = blocked_workloads([replace(entry, pod=as_unbound_pod(pod), pod_count=report.pod.count)], cluster)
-    return replace(report, blocked_workloads=list(map(blocked_report, entries)))
+    return replace(report, blocked_workloads=reports_with_facts(entries, cluster))

@@ -33,7 +33,6 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.shortfalls import StuckWorkloads
-from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.check.build import pool_reports, scale_up_reports
@@ -43,7 +42,7 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import Change
@@ -130,7 +129,8 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     report = _check_report(header, risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
-    report = replace(report, blocked_workloads=merged_entries([(blocked_report(risk.blocked) for risk in failing)]))
+    if failing:
+        report = replace(report, blocked_workloads=_blocked_entries(failing, risks))
     if failing and cluster.earlier is not None:
         from kschedctl.operations.risks_since import since_for_risks
 
@@ -287,6 +287,15 @@ def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[Found
     traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
     entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
     return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found_risks])
+
+
+def _blocked_entries(failing: Sequence[FoundRisk], risks: ClusterRisks) -> list[Blocked]:
+    """Return the worst risk of each workload, with its facts."""
+    from kschedctl.operations.blocked import blocked_cluster  # a healthy cluster needs neither
+    from kschedctl.reports.facts.build import reports_with_facts
+
+    entries = (own[0].blocked for own in grouped(failing, lambda risk: risk.blocked.workload))
+    return reports_with_facts(entries, blocked_cluster(risks.cluster, risks.settled))
 
 
 def _grouped_by_root(found_risks: Sequence[FoundRisk]) -> list[FoundRisk]:

@@ -27,7 +27,6 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked import merged_entries
-from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.compare.build import ComparedSide, comparison_report, moved_pods
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.explain.build import ReportHeader
@@ -116,11 +115,12 @@ def _diagnosed_regressions(after: PreparedSimulation, spec: SimulationSpec, titl
     """Return why the second side does not schedule some workloads."""
     from kschedctl.causes.blocked import blocked_workloads  # only a regression needs them
     from kschedctl.operations.blocked import blocked_cluster, blocked_in
+    from kschedctl.reports.facts.build import reports_with_facts
 
     result = diagnosed_simulation(after, spec)
     entries = (entry for entry in blocked_in(result) if str(entry.workload) in titles)
-    traced = blocked_workloads(entries, blocked_cluster(after.cluster, result, after.release))
-    return merged_entries([map(blocked_report, traced)])
+    cluster = blocked_cluster(after.cluster, result, after.release)
+    return merged_entries([reports_with_facts(blocked_workloads(entries, cluster), cluster)])
 
 
 def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:

@@ -15,7 +15,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.blocked import blocked_by_loss, blocked_cluster, blocked_in, blocked_pods, named_by_findings
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.risk_causes import blocked_by_growth
-from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.facts.build import reports_with_facts
 from kschedctl.reports.gate.model import ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, failure
 from kschedctl.simulation.stages import Stage
@@ -70,7 +70,7 @@ def blocked_in_scenario(
         if entry.during and entry.stage is Stage.EVICT and entry.workload in unstarted:
             further.setdefault(entry.workload, entry)
     traced = [*blocked_workloads(entries, settled), *blocked_workloads(further.values(), settled)]
-    return list(map(blocked_report, traced))
+    return reports_with_facts(traced, settled)
 
 
 def _with_code_of(outcome: ExpectationResult, entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedWorkload:

@@ -165,7 +165,8 @@ def _diagnose(
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]
         summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
-        return replace(report, cluster=summary, notes=notes, background_notes=background_notes)
+        kinds = report.note_kinds | dict.fromkeys(uneven_notes, "uneven-spread")
+        return replace(report, cluster=summary, notes=notes, note_kinds=kinds, background_notes=background_notes)
 
     def ask_again(changed: PreparedSimulation) -> Simulation:
         changed_question = replace(question, changes=changed.options.changes, change_texts=None)

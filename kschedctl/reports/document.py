@@ -86,33 +86,47 @@ class NodeReason(Protocol):
         """The nodes that it applies to."""
 
 
+class NodesRow(Struct, frozen=True):
+    """Some nodes, and a line for each of their reasons. `count` includes any nodes that are not named."""
+
+    nodes: Sequence[str]
+    lines: Sequence[str]
+    count: int
+    screen_lines: Sequence[str] = ()
+    """Shorter lines for the default terminal view, if there are any."""
+
+    @classmethod
+    def of(cls, reason: NodeReason) -> NodesRow:
+        """Return the row for a single reason."""
+        return cls(reason.nodes, [reason.text], len(reason.nodes))
+
+
 class ReasonsForPods(Struct, frozen=True):
     """The reasons for one group of pods.
 
     Attributes:
         pods_text: The pods. Empty if the context makes that clear.
         short_pods_text: A shorter form for narrow output.
-        reasons: The reasons, most common first.
+        rows: The nodes with their reasons, the most important first.
         message: Printed if there are no reasons.
     """
 
     pods_text: str
     short_pods_text: str
-    reasons: Sequence[NodeReason]
+    rows: Sequence[NodesRow]
     message: str = ""
 
 
 class ReasonsTable(Struct, frozen=True):
-    """A table of reasons and the nodes they apply to.
+    """A table of nodes and their reasons.
 
     Attributes:
-        title: The title of the first column.
+        title: The title of the column of reasons.
         groups: The reasons by group of pods.
         total_nodes: The cluster's node count. If set, a complete node list may be printed as "all".
         nodes: Pools and zones for summarizing long node lists. Filled in from the document.
         limits: How many groups the terminal shows.
-        max_reasons: How many reasons of each group the default terminal view shows.
-        is_compact: Whether the nodes of a reason get one row, even if they are in several pools.
+        max_reasons: How many rows of each group the default terminal view shows.
     """
 
     title: str
@@ -121,12 +135,15 @@ class ReasonsTable(Struct, frozen=True):
     nodes: Sequence[LocatedNode] = ()
     limits: RowLimits = MappingProxyType({OutputMedium.TABLE: 20})
     max_reasons: int = 6
-    is_compact: bool = False
 
     @classmethod
     def single_group(cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None) -> ReasonsTable:
         """Build a table with a single unnamed group."""
-        return cls(title, [ReasonsForPods("", "", reasons)], total_nodes)
+        return cls(title, [ReasonsForPods("", "", list(map(NodesRow.of, reasons)))], total_nodes)
+
+
+class FilterTable(ReasonsTable, frozen=True):
+    """Why nodes reject the one pod that a report is about. The facts of a blocked workload take its place."""
 
 
 class Fact(Struct, frozen=True):

@@ -14,6 +14,7 @@ from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
 from kschedctl.objects.report_object import doc as doc
+from kschedctl.reports.facts.model import WorkloadFacts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.framework.status import Code as StatusCode
 from kschedctl.simulation.stages import BlockCode
@@ -232,6 +233,13 @@ class Blocked(ReportObject, frozen=True, kw_only=True):
     cause: BlockedCause
     waits_for: Annotated[NamedObject | None, doc("The blocked workload that it waits for, if any.")] = None
     root: Annotated[ChainRoot | None, doc("Where that leads. The root's settings come first in `cause`.")] = None
+    facts: Annotated[
+        WorkloadFacts | None, doc("Its nodes, pods and records. Null before 0.10, and after the first 100 entries.")
+    ] = None
+
+    def brief(self) -> Blocked:
+        """Return a copy that does not name every node."""
+        return replace(self, facts=self.facts and self.facts.brief())
 
     @property
     def leading_cause(self) -> BlockedCause:

@@ -60,7 +60,7 @@ class ReportList:
                 self._caveats |= dict.fromkeys(finding for finding in report.findings if finding.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:
-                    self._blocked.setdefault(entry.workload, entry)
+                    self._blocked.setdefault(entry.workload, entry.brief())
             yield report
 
     @cached_property

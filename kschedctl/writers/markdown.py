@@ -270,15 +270,15 @@ def _reasons(reasons: ReasonsTable) -> str:
     rows = []
     for group in reasons.groups:
         if group.pods_text:
-            rows.append([f"**{escape_markdown(group.pods_text)}**", "", ""])
-        if not group.reasons:
-            rows.append([escape_markdown(group.message), "", ""])
-        for reason in group.reasons[:_MAX_REASONS]:
-            node_names = _render_node_names(NodeNames.from_names(reason.nodes))
-            rows.append([escape_markdown(reason.text), str(len(reason.nodes)), node_names])
-        if (omitted_count := len(group.reasons) - _MAX_REASONS) > 0:
+            rows.append(["", "", f"**{escape_markdown(group.pods_text)}**"])
+        if not group.rows:
+            rows.append(["", "", escape_markdown(group.message)])
+        for row in group.rows[:_MAX_REASONS]:
+            node_names = _render_node_names(NodeNames.from_names(row.nodes))
+            rows.append([node_names, str(row.count), escape_markdown(". ".join(row.lines))])
+        if (omitted_count := len(group.rows) - _MAX_REASONS) > 0:
             rows.append([f"+{omitted_count}", "", ""])
-    return _render_table([sentence_case(reasons.title), "Count", "Nodes"], rows, [False, True, False])
+    return _render_table(["Nodes", "Count", sentence_case(reasons.title)], rows, [False, True, False])
 
 
 def _render_table(titles: Sequence[str], rows: Sequence[Sequence[str]], is_numeric: Sequence[bool]) -> str:

@@ -12,7 +12,6 @@ import yaml
 from tests.support import cli
 
 COLUMNS = 80
-ROWS = 24
 REAL_NAMES = {
     "a1": "ip-10-42-114-22.eu-west-1.compute.internal",
     "a2": "ip-10-42-114-87.eu-west-1.compute.internal",
@@ -37,21 +36,6 @@ class Screen:
     command: str
     text: str
     report: dict
-
-    @property
-    def row_count(self):
-        """The rows that it takes in a terminal, which wraps a long command."""
-        return sum(max(len(line) - 1, 0) // COLUMNS + 1 for line in self.text.splitlines())
-
-    def says(self, clause):
-        """Return whether it has a clause's words in order. It may shorten node names and qualify other names."""
-        shown_words = iter(_words(self.text))
-        return bool(clause) and all(word in shown_words for word in _words(clause))
-
-
-def _words(text):
-    """Leave out node names, and the pronouns that a headline about several pods puts in the plural."""
-    return re.findall("[a-z]+", re.sub(r"\bip-10\S+|\bits?\b", "", text.lower()))
 
 
 def _with_real_names(text):

@@ -1,4 +1,4 @@
-"""Every cause, blocker and doubt has a whole screen in `screens/`, which fits a terminal of 80 by 24."""
+"""Every cause, blocker and doubt has a whole screen in `screens/`, which fits a terminal of 80 columns."""
 
 import importlib
 import pkgutil
@@ -15,11 +15,11 @@ from kschedctl.reports.cause import build
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
 from tests.gallery import causes, doubts
-from tests.gallery.terminal import COLUMNS, ROWS, screen_of
+from tests.gallery.terminal import COLUMNS, screen_of
 from tests.support import block_cases, check_cases
+from tests.support.screen_laws import assert_fits, hidden_obstacles, says
 
 SCREENS = Path(__file__).parent / "screens"
-ROWS_WITH_LONG_COMMAND = {"ReplicasTogether": 25}
 DELETES = re.compile(r"kubectl (delete|replace|rollout (restart|undo)|drain(?!.*--dry-run)) |/eviction|NoExecute$")
 ABSTRACT_CAUSES = {"ComparisonCause", "InputOmission", "WaitsForPod"}
 UNREPORTED_CODES = {CauseCode.RESIZE}
@@ -70,7 +70,7 @@ def worded_parts(data):
 def shown_names(screen, class_by_reason):
     """Return the codes and classes of the causes and findings whose reason is on the screen."""
     parts = list(worded_parts(screen.report))
-    shown = [part for part in parts if screen.says(part["reason"] or part.get("message"))]
+    shown = [part for part in parts if says(screen.text, part["reason"] or part.get("message"))]
     names = {name for part in shown for name in (part["code"], part.get("type"), class_by_reason.get(part["reason"]))}
     # A blocker is shown through the cause of the workload that it blocks.
     if any("type" in part for part in shown):
@@ -89,7 +89,8 @@ def test_screen_shows_its_code_and_fits_a_terminal(name, class_by_reason, golden
     expected = {name, *(cause for cause, shown_by in causes.SHOWN_BY.items() if shown_by == name)}
     shown = shown_names(screen, class_by_reason)
     assert expected <= shown, f"{name} shows only {shown}"
-    assert screen.row_count <= ROWS_WITH_LONG_COMMAND.get(name, ROWS)
+    assert_fits(screen.text)
+    assert list(hidden_obstacles(screen.report, screen.text)) == []
     untested = (part for part in worded_parts(screen.report) if not part.get("nextStepTested"))
     assert not [command for part in untested for command in part.get("commands", ()) if DELETES.search(command)]
 

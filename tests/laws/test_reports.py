@@ -13,6 +13,7 @@ from tests.laws.files import write, write_export
 from tests.laws.questions import QUESTIONS, ask, command_line
 from tests.laws.transitions import State
 from tests.laws.trial import assume, law
+from tests.support.screen_laws import hidden_obstacles
 
 MARKS = {"yes": "✓!", "no": "✗", "unknown": "!"}
 
@@ -69,3 +70,12 @@ def test_check_passes_with_its_own_report_as_the_baseline(trial):
     answer = ask(QUESTIONS["check"], *changes)
     assume(answer.verdict == "no")
     assert ask(f"{QUESTIONS['check']} --baseline {write('report.json', answer.stdout)}", *changes).exit_code == 0
+
+
+@law(quick=1)
+@pytest.mark.parametrize("name", QUESTIONS)
+def test_screen_names_or_counts_every_obstacle(trial, name):
+    answer = run(f"{command_line(f'{QUESTIONS[name]} {trial.autoscale}', *trial.some_changes(2))} -o json")
+    assume(answer.verdict == "no")
+    screen = run(f"view {write('report.json', answer.stdout)}").stdout
+    assert list(hidden_obstacles(answer.report, screen)) == [], screen

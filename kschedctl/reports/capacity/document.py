@@ -19,6 +19,7 @@ from kschedctl.reports.document import (
     ReasonsTable,
     ReportDocument,
 )
+from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
 from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
@@ -69,14 +70,14 @@ def _screen_blocks(report: Capacity) -> Iterator[Block]:
     if report.sets and report.nodes:
         yield _nodes_table(report)
     elif report.reasons:
-        yield ReasonsTable.single_group("why no more fit", report.reasons, len(report.nodes))
+        yield filter_table("why no more fit", rejecting_nodes(report.reasons))
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:
     yield from scale_up_blocks(report.cluster, name_pods=False)
     yield FactList.from_pairs(already_pending_facts(report.cluster))
     if report.reasons:
-        yield ReasonsTable.single_group("why no more fit", report.reasons, len(report.nodes))
+        yield filter_table("why no more fit", rejecting_nodes(report.reasons))
     if report.target and report.target.reasons:
         yield ReasonsTable.single_group(f"with {plural(report.target.tried, 'more node')}", report.target.reasons)
     if len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS:

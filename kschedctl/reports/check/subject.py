@@ -76,6 +76,9 @@ def _answer_for(report: Check, risks: Sequence[WorkloadRisk]) -> Answer:
     fixes = group.fixes_for_question
     cause = first.cause if first.cause.reason else _stored_cause(first.cause, group)
     entry = Blocked(workload=first.workload, cause=replace(cause, names_workload=False), root=first.root)
+    for blocked in report.blocked_workloads:
+        if (blocked.workload, blocked.during) == (first.workload, first.event):
+            entry = replace(entry, facts=blocked.facts)
     (entry,) = with_evidence([entry], report.findings, fixes)
     entries = [entry, *(replace(entry, workload=risk.workload) for risk in others)]
     return Answer(simulated="no", blocked=entries, fixes=fixes, cluster=report.cluster)

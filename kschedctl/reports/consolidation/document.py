@@ -70,7 +70,9 @@ def _build_charts(report: Consolidation) -> list[Chart]:
 
 def _screen_blocks(report: Consolidation) -> Iterator[Block]:
     yield from right_sizing_blocks(report)
-    if report.nodes and not report.right_sizing:
+    if report.nodes and report.verdict == "no":  # the removals would contradict the headline
+        yield from scale_down_by_reason(report.scale_down)
+    elif report.nodes and not report.right_sizing:
         yield _removals_table(report, is_wide=False)
     elif report.stays and not (report.nodes or (report.right_sizing and report.safety.minimum)):
         yield ReasonsTable.single_group("why nodes are kept", report.stays)

@@ -195,6 +195,8 @@ def _failing_with_all_nodes(subject: ScreenSubject, report: Consolidation) -> Sc
     elif report.blocker and report.right_sizing:
         command = follow_up_command(["check"], report.cluster, has_changes=True)
         steps = [NextStep.untested("Leave that recommendation out, or search for a fix", command)]
+    if autoscaler_removes_nodes(report.scale_down):
+        subject = replace(subject, warnings=[*subject.warnings, f"Even so, {scale_down_outlook(report.scale_down)}."])
     result = f"{_NO_REMOVAL}: {reason}" if reason else _NO_REMOVAL
     return replace(subject, result=result, steps=[] if shrink_answer(report).fixes else steps)
 

@@ -55,6 +55,10 @@ def with_diagnostic(
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
         warnings.append(subject.autoscale_hint)
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
+    if diagnostic.leading_index is not None:
+        from kschedctl.reports.facts.tables import with_fact_tables  # only a failure needs it
+
+        document = with_fact_tables(document, answer.blocked[diagnostic.leading_index], answer)
     return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
 
 

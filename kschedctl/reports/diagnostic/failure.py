@@ -43,6 +43,7 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
             *setting_rows(answer.blocked),
         ],
         awaits_nodes=awaits_nodes,
+        leading_index=answer.blocked.index(first.entries[0]) if first.entries else None,
     )
 
 

@@ -105,6 +105,7 @@ class Diagnostic(Struct, frozen=True):
         details: Labeled rows for `-o wide`, such as settings and the notes that need no action.
         lists_all_steps: Whether the user has asked for every alternative in full.
         awaits_nodes: Whether the headline says that the failure lasts only until an autoscaler adds nodes.
+        leading_index: The position of the headline's workload among the blocked ones, if it names one.
     """
 
     evidence: Sequence[str] = ()
@@ -117,6 +118,7 @@ class Diagnostic(Struct, frozen=True):
     details: Sequence[tuple[str, str]] = ()
     lists_all_steps: bool = False
     awaits_nodes: bool = False
+    leading_index: int | None = None
 
     def with_all_commands(self) -> Diagnostic:
         """Return the diagnostic for a user who has asked to see the withheld commands too."""

@@ -17,7 +17,6 @@ from kschedctl.reports.document import (
     DocumentContext,
     FactList,
     MediaSpecificBlock,
-    ReasonsTable,
     ReportDocument,
     Section,
     TextLines,
@@ -30,7 +29,7 @@ from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
-from kschedctl.reports.explain.screen_tables import scores_table, screen_blocks, short_reasons_table
+from kschedctl.reports.explain.screen_tables import nodes_table, scores_table, screen_blocks
 from kschedctl.reports.explain.shortfalls import shortfall_rows
 from kschedctl.reports.explain.subject import explain_answer, explain_subject, without_stated_finding
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
@@ -163,10 +162,7 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
     if report.scored:
         yield scores_table(report, registry)
     if report.reasons:
-        title = "filtered out" if report.scheduled else "reason"
-        build_reasons_table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
-        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
-        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: build_reasons_table(report.reasons))
+        yield nodes_table(report)
     yield MediaSpecificBlock(BRIEF_MEDIA - DEFAULT_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.group is None and report.replicas is None:

@@ -57,6 +57,7 @@ class FailureDetail(ReportObject, frozen=True, kw_only=True):
     free: Annotated[int | None, doc("For quantities: the node's free amount.")]
     total: Annotated[int | None, doc("For quantities: the node's allocatable amount.")]
     cause: Annotated[Cause, doc("The reason as data.")] = Cause()
+    found: Annotated[list[str], doc("For labels, spread and volumes: what the requirement was compared with.")] = []
 
 
 class NodeVerdict(ReportObject, frozen=True, kw_only=True):

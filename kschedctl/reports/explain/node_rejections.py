@@ -186,4 +186,5 @@ def failure_detail(detail: Detail) -> FailureDetail:
         free=detail.free,
         total=detail.total,
         cause=detail.cause,
+        found=list(detail.found),
     )

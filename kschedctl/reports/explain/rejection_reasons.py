@@ -9,18 +9,18 @@ from typing import Final
 
 import numpy as np
 from msgspec import Struct, field
-from msgspec.structs import replace
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_request, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
+from kschedctl.reports.explain.short_reasons import short_text
 from kschedctl.scheduler.cache.arrays import Column, Ints
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
 from kschedctl.whatif.own_nodes import marks_foreign_node, marks_out_of_service
 
 _DIGITS: Final = re.compile(r"([0-9]+)")
-_MAX_TAINT_ROWS: Final = 2
+_MAX_FOUND: Final = 4
 
 
 class _ReasonAccumulator(Struct):
@@ -32,6 +32,11 @@ class _ReasonAccumulator(Struct):
     eligible_details: list[FailureDetail] = field(default_factory=list)
     closest_details: list[FailureDetail] = field(default_factory=list)
     """Those of the nodes that fail only on quantities."""
+    comparisons: dict[str, str] = field(default_factory=dict)
+
+
+_GroupKey = tuple[str, str, bool]
+_KeyedRejection = tuple[Ints, dict[_GroupKey, list[FailureDetail]]]
 
 
 def group_reasons(nodes: Iterable[NodeReport]) -> list[ReasonGroup]:
@@ -47,14 +52,15 @@ def group_reasons(nodes: Iterable[NodeReport]) -> list[ReasonGroup]:
 
 def reason_groups(rejections: Iterable[tuple[list[Failure], Ints]], node_names: Sequence[str]) -> list[ReasonGroup]:
     """Group failures that are already paired with the positions of their nodes in `node_names`."""
-    accumulators: dict[tuple[str, str, bool], _ReasonAccumulator] = {}
+    accumulators: dict[_GroupKey, _ReasonAccumulator] = {}
+    by_reasons: dict[frozenset[_GroupKey], list[_KeyedRejection]] = {}
     for failures, rows in rejections:
         keyed_details = [
             (failure.plugin, subject, detail) for failure in failures for subject, detail in _grouping_keys(failure)
         ]
         is_otherwise_eligible = not any(detail and excludes_node(detail) for _, _, detail in keyed_details)
         is_only_short = all(detail and detail.needs is not None for _, _, detail in keyed_details)
-        seen_keys = set()
+        details_by_key: dict[_GroupKey, list[FailureDetail]] = {}
         for plugin, subject, detail in keyed_details:
             if detail is not None and is_cordon_taint(detail, failures):
                 continue
@@ -62,47 +68,46 @@ def reason_groups(rejections: Iterable[tuple[list[Failure], Ints]], node_names: 
             key = (plugin, subject, detail is not None and excludes_node(detail))
             if (group := accumulators.get(key)) is None:
                 group = accumulators[key] = _ReasonAccumulator(plugin, subject)
-            if key not in seen_keys:
-                seen_keys.add(key)
+            if key not in details_by_key:
+                details_by_key[key] = []
                 group.rows.append(rows)
                 group.node_count += len(rows)
             if detail is not None:
+                details_by_key[key].append(detail)
                 group.details.append(detail)
                 if is_otherwise_eligible:
                     group.eligible_details.append(detail)
                 if is_only_short:
                     group.closest_details.append(detail)
+        by_reasons.setdefault(frozenset(details_by_key), []).append((rows, details_by_key))
+    name_order, sorted_names, ranks = _in_natural_order(tuple(node_names))
+    for keys, parts in by_reasons.items():
+        rows = np.concatenate([rows for rows, _ in parts])
+        for key in keys:
+            if details := [detail for _, details_by_key in parts for detail in details_by_key[key]]:
+                accumulators[key].comparisons[sorted_names[ranks[rows].min()]] = _comparison(details, len(rows))
     largest_groups_first = sorted(accumulators.values(), key=lambda group: -group.node_count)
-    sorted_nodes = _in_natural_order(tuple(node_names))
-    return [_reason_group(group, *sorted_nodes) for group in largest_groups_first]
+    return [_reason_group(group, name_order, sorted_names) for group in largest_groups_first]
+
+
+def _comparison(details: Sequence[FailureDetail], node_count: int) -> str:
+    """Give one requirement, and what the filter found on some nodes."""
+    first = details[0]
+    subject = first.subject
+    if first.cause.code == CauseCode.VOLUME_TOPOLOGY and first.found:
+        return f"PVC {first.cause.name} is only reachable {first.found[0]}"
+    if pods := {f"{detail.cause.namespace}/{detail.cause.name}" for detail in details if detail.cause.kind == "Pod"}:
+        return f"{short_text(subject, first.cause)}: {format_names(sorted(pods, key=natural_key))}"
+    if found := {phrase for detail in details for phrase in detail.found}:
+        phrases = sorted(found, key=natural_key)
+        rest = f"; and {len(phrases) - _MAX_FOUND:,} more" if phrases[_MAX_FOUND:] else ""
+        return f"{subject}: found {'; '.join(phrases[:_MAX_FOUND])}{rest}"
+    return _reason_text(subject, details, node_count)
 
 
 def excludes_node(detail: FailureDetail) -> bool:
     """Check whether a detail shows that the node is not the pod's own, or is out of service."""
     return marks_foreign_node(detail.cause, detail.total) or marks_out_of_service(detail.cause)
-
-
-def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
-    """Shorten reasons for one screen: why the eligible nodes fail, then what excludes the other nodes."""
-    excluding_reasons = [reason for reason in reasons if reason.excludes_nodes]
-    excluded_nodes = {node for reason in excluding_reasons for node in reason.nodes}
-    eligible_node_reasons = [
-        replace(reason, text=reason.eligible_text or reason.text, nodes=nodes)
-        for reason in reasons
-        if (nodes := [node for node in reason.nodes if node not in excluded_nodes])
-    ]
-    if not eligible_node_reasons:
-        return list(reasons)
-    taint_reasons = [reason for reason in excluding_reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT]
-    if len(taint_reasons) > _MAX_TAINT_ROWS:
-        taint_keys_text = format_names(list(dict.fromkeys(reason.cause.key for reason in taint_reasons)), 1)
-        nodes = sorted({node for reason in taint_reasons for node in reason.nodes}, key=natural_key)
-        excluding_reasons = [reason for reason in excluding_reasons if reason not in taint_reasons]
-        text = f"Untolerated taints {taint_keys_text}"
-        excluding_reasons.append(
-            replace(taint_reasons[0], text=text, nodes=nodes, cause=Cause(CauseCode.UNTOLERATED_TAINT))
-        )
-    return [*sorted(eligible_node_reasons, key=lambda reason: -len(reason.nodes)), *excluding_reasons]
 
 
 def is_cordon_taint(detail: FailureDetail, failures: Iterable[Failure]) -> bool:
@@ -137,10 +142,10 @@ def natural_key(name: str) -> tuple[tuple[int, str], ...]:
 
 
 @lru_cache(maxsize=4)
-def _in_natural_order(node_names: tuple[str, ...]) -> tuple[Ints, Column]:
-    """Return the positions of the sorted names, and those names. The pending workloads of a cluster share them."""
+def _in_natural_order(node_names: tuple[str, ...]) -> tuple[Ints, Column, Ints]:
+    """Return the positions of the sorted names, those names, and the rank of each. Pending workloads share them."""
     order = sorted(range(len(node_names)), key=lambda row: (natural_key(node_names[row]), node_names[row]))
-    return np.array(order, np.int64), np.array([node_names[row] for row in order], object)
+    return np.array(order, np.int64), np.array([node_names[row] for row in order], object), np.argsort(order)
 
 
 def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_names: Column) -> ReasonGroup:
@@ -148,16 +153,17 @@ def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_name
     has_reason[np.concatenate(accumulator.rows)] = True
     free_amounts = [detail.free for detail in accumulator.details if detail.free is not None]
     eligible_details = accumulator.eligible_details or accumulator.details
-    reason_text = _reason_text(accumulator)
+    reason_text = _reason_text(accumulator.subject, accumulator.details, accumulator.node_count)
     is_shorter = len(accumulator.subject) < len(reason_text)
     eligible_text = reason_text
     if len(eligible_details) < len(accumulator.details):
-        eligible_text = _reason_text(replace(accumulator, details=eligible_details))
+        eligible_text = _reason_text(accumulator.subject, eligible_details, accumulator.node_count)
     return ReasonGroup(
         plugin=accumulator.plugin,
         text=reason_text,
         requirement=accumulator.subject if is_shorter and not free_amounts else "",
         eligible_text="" if eligible_text == reason_text else eligible_text,
+        comparisons={node: text for node, text in sorted(accumulator.comparisons.items()) if text != reason_text},
         too_large=bool(eligible_details) and all(map(_exceeds_allocatable, eligible_details)),
         nodes=sorted_names[has_reason[name_order]].tolist(),
         reason=accumulator.details[0].reason if accumulator.details else accumulator.subject,
@@ -191,13 +197,12 @@ def _grouping_keys(failure: Failure) -> list[tuple[str, FailureDetail | None]]:
     return [(reason, None) for reason in failure.reasons]
 
 
-def _reason_text(accumulator: _ReasonAccumulator) -> str:
+def _reason_text(subject: str, details: Sequence[FailureDetail], node_count: int) -> str:
     """Return the range of quantities, the nodes' common text, or else the subject."""
-    shortage_details = [detail for detail in accumulator.details if detail.needs is not None]
-    if shortage_details:
-        return shortage_text(accumulator.subject, shortage_details, accumulator.node_count)
-    detail_texts = {detail.text for detail in accumulator.details}
-    return detail_texts.pop() if len(detail_texts) == 1 else accumulator.subject
+    if shortage_details := [detail for detail in details if detail.needs is not None]:
+        return shortage_text(subject, shortage_details, node_count)
+    detail_texts = {detail.text for detail in details}
+    return detail_texts.pop() if len(detail_texts) == 1 else subject
 
 
 def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: int) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from types import MappingProxyType
 from typing import Final
 
@@ -12,16 +11,14 @@ from msgspec.structs import replace
 from kschedctl.reports.document import (
     Block,
     FactList,
-    MediaSpecificBlock,
-    ReasonsTable,
+    FilterTable,
 )
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
-from kschedctl.reports.explain.short_reasons import is_daemon_set_pin, short_reasons
+from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes, without_daemon_set_pin
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
 from kschedctl.reports.output_media import (
-    DEFAULT_MEDIA,
     OutputMedium,
 )
 from kschedctl.reports.sentences import equivalent_pod_rows
@@ -50,24 +47,19 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     workload = report.running.workload if report.running else report.pod.workload
     is_daemon_set = workload is not None and workload.kind == "DaemonSet" and bool(report.running or report.replicas)
     if report.reasons and not (is_daemon_set and report.scheduled):  # each of its pods has only one node
-        yield MediaSpecificBlock(DEFAULT_MEDIA, partial(short_reasons_table, report))
+        yield nodes_table(report)
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
     if report.verdict != "no" and report.running is None:  # these notes concern the imagined pod
         yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
 
 
-def short_reasons_table(report: Explanation) -> ReasonsTable:
-    """Tabulate the filter reasons with one short row each."""
-    title = "filtered out for a new pod" if _is_additional_pod(report) else "filtered out"
-    reasons = short_reasons(report.reasons, report.pod, has_node=report.feasible > 0)
-    # A DaemonSet pod is never meant for the other nodes, so only the reasons of its own node matter.
-    own_reasons = [reason for reason in reasons if not is_daemon_set_pin(reason.cause, report.pod)]
-    other_node_count = sum(len(reason.nodes) for reason in reasons if reason not in own_reasons)
-    if own_reasons and 0 < other_node_count < report.cluster.nodes:
-        title = "filtered out for one of its pods" if report.pod.statuses else "filtered out"
-        reasons = own_reasons
-    return replace(ReasonsTable.single_group(title, reasons, report.cluster.nodes), is_compact=True)
+def nodes_table(report: Explanation) -> FilterTable:
+    """Tabulate why nodes are filtered out."""
+    title = "why not for a new pod" if _is_additional_pod(report) else "why not"
+    owner = report.pod.workload or report.pod.owner
+    reasons = without_daemon_set_pin(report.reasons) if owner and owner.kind == "DaemonSet" else report.reasons
+    return filter_table(title, rejecting_nodes(reasons, () if report.feasible else None))
 
 
 def _is_additional_pod(report: Explanation) -> bool:

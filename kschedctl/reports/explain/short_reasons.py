@@ -2,14 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
-from kschedctl.causes.reasons import ReasonGroup, main_reason
-from kschedctl.objects.grouping import group_pairs
-from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
 from kschedctl.reports.model import PodSummary
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
@@ -43,24 +37,12 @@ _TITLES: Final[dict[str, str]] = {
 }
 
 
-def short_reasons(reasons: Sequence[ReasonGroup], pod: PodSummary, *, has_node: bool) -> list[ReasonGroup]:
-    """Shorten the reasons, and merge those that then read the same. What stops the pod where it belongs is first."""
-    main_cause = None if has_node else main_reason(reasons).cause
-    ordered = sorted(eligible_first(reasons), key=lambda reason: reason.cause != main_cause)
-    groups = group_pairs(
-        (short_text(reason.text, reason.cause, pod, reason.requirement), reason) for reason in ordered
-    )
-    return [replace(same[0], text=text, nodes=_all_nodes(same)) for text, same in groups.items()]
-
-
-def short_text(text: str, cause: Cause, pod: PodSummary, requirement: str = "") -> str:
-    """Return the first that fits on a row of a reason's text, its `requirement` and its title."""
+def short_text(text: str, cause: Cause, pod: PodSummary | None = None) -> str:
+    """Return a reason's text if that fits on a row, or else its title."""
     if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
         return _TAINT_TITLES[cause.key]
-    if is_daemon_set_pin(cause, pod):
+    if pod and is_daemon_set_pin(cause, pod):
         return "The pod is pinned to another node"
-    if len(text) > _MAX_WIDTH:
-        text = requirement or text
     title = _TITLES.get(cause.code, "")
     domain = cause.key.rpartition("/")[2].replace("hostname", "node")
     fields = {"key": cause.key, "name": cause.name, "domain": domain}
@@ -74,9 +56,3 @@ def is_daemon_set_pin(cause: Cause, pod: PodSummary) -> bool:
     """Return whether a cause is the node affinity with which a DaemonSet ties each of its pods to one node."""
     owner = pod.workload or pod.owner
     return owner is not None and owner.kind == "DaemonSet" and cause == Cause(CauseCode.NODE_AFFINITY)
-
-
-def _all_nodes(reasons: Sequence[ReasonGroup]) -> list[str]:
-    if len(reasons) == 1:
-        return reasons[0].nodes
-    return sorted({node for reason in reasons for node in reason.nodes}, key=natural_key)

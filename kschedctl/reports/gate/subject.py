@@ -181,7 +181,7 @@ def _notes(scenario: ScenarioResult) -> Iterator[str]:
     if not scenario.passed:
         yield from main_notes(simulation)
         return
-    yield from deletion_notes(simulation)
+    yield from (note for note, kind in simulation.note_kinds.items() if kind != "unchanged")
     if pods := simulation.cluster.already_pending:
         yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
     yield from (f"the base revision already has this problem: {text}" for _, text in sentences.excused_rows(scenario))

@@ -90,7 +90,7 @@ def screen_blocks(report: Preemption) -> Iterator[Block]:
     elif report.no_candidates:
         title = "preemption does not help" + (" elsewhere" if report.candidates else "")
         reasons = [replace(reason, text=sentences.short_obstacle(reason, report)) for reason in report.no_candidates]
-        yield replace(ReasonsTable.single_group(title, reasons, report.cluster.nodes), is_compact=True)
+        yield ReasonsTable.single_group(title, reasons, report.cluster.nodes)
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
 

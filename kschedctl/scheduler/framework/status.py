@@ -71,6 +71,8 @@ class Detail(Struct, frozen=True):
     """The same reason as data."""
     held: tuple[HeldDevice, ...] = ()
     """The allocated devices that block the pod."""
+    found: tuple[str, ...] = ()
+    """What the filter compared `subject` with, in phrases that can be listed with those of other nodes."""
 
 
 Cell: TypeAlias = str | int | float | bool | None

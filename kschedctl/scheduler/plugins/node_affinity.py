@@ -152,7 +152,14 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
             subject, text = added_affinity_mismatch(self._added_required, labels, node_name)
             return (Detail(self.name, REASON_ENFORCED, subject, text, cause=Cause(CauseCode.PROFILE_NODE_AFFINITY)),)
         return tuple(
-            Detail(self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause)
+            Detail(
+                self.name,
+                REASON_POD_AFFINITY_MISMATCH,
+                mismatch.subject,
+                mismatch.text,
+                cause=mismatch.cause,
+                found=(mismatch.actual,) if mismatch.actual else (),
+            )
             for mismatch in label_mismatches(state.spec, labels, node_name)
         )
 

@@ -194,7 +194,12 @@ class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
 
     def details(self, state: _BindingState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the PVC, PV, StorageClass or capacity that blocks the node."""
-        from kschedctl.scheduler.volumes.messages import capacity_shortfall, conflict_group_key, describe_conflict
+        from kschedctl.scheduler.volumes.messages import (
+            capacity_shortfall,
+            conflict_group_key,
+            describe_conflict,
+            volume_location,
+        )
 
         node = int(rows.index[row])
         binder = state.storage.binder
@@ -208,7 +213,10 @@ class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
             cause = Cause.of_pvc(
                 _CAUSE_BY_OBSTACLE[conflict.reason], claim.namespace, claim.name, claim_class_name(claim)
             )
-            details.append(Detail(self.name, reason, subject, text, requested, free_capacity, cause=cause))
+            found = volume_location(conflict, binder)
+            details.append(
+                Detail(self.name, reason, subject, text, requested, free_capacity, cause=cause, found=found)
+            )
         return tuple(details)
 
 

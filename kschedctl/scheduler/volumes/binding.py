@@ -179,7 +179,7 @@ class VolumeBinder:
     def _check_bound_claims(
         self, claims: Sequence[PersistentVolumeClaim]
     ) -> tuple[list[ClaimConflict], list[tuple[Mask, str]]]:
-        """Return whether the volumes of bound claims are reachable; each node stops at its first problem."""
+        """Return whether the volumes of bound claims are reachable. An error counts only as a first problem."""
         conflicts: list[ClaimConflict] = []
         node_errors: list[tuple[Mask, str]] = []
         feasible_mask = np.ones(self.topology.count, bool)
@@ -192,7 +192,8 @@ class VolumeBinder:
             if translation_failure is not None:
                 node_errors.append((feasible_mask & translation_failure[0], translation_failure[1]))
                 feasible_mask = feasible_mask & ~translation_failure[0]
-            conflicts.append(ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, feasible_mask & ~reachable_mask))
+            # Upstream gives one reason however many volumes a node cannot reach, so reports may name them all.
+            conflicts.append(ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, ~reachable_mask))
             feasible_mask = feasible_mask & reachable_mask
         return conflicts, node_errors
 

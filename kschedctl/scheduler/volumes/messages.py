@@ -8,7 +8,7 @@ from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, HOSTNAME, REGIO
 from kschedctl.scheduler.volumes.binding import ClaimConflict, ConflictReason, VolumeBinder
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import claim_class_name, requested_storage
-from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
+from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS, in_tree_plugin
 from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY
 from kschedctl.scheduler.volumes.static_matching import VolumePool
 from kschedctl.scheduler.volumes.topology import EVERYWHERE, TopologyTerms, affinity_terms, allowed_topology_terms
@@ -105,6 +105,19 @@ def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -
             return f"{claim_label}: StorageClass {claim_class_name(claim)} provisions only {allowed_topology}"
         case ConflictReason.NOT_ENOUGH_SPACE:
             return f"{claim_label} requests {requested_storage(claim)}: {_describe_capacity(conflict, binder, row)}"
+
+
+def volume_location(conflict: ClaimConflict, binder: VolumeBinder) -> tuple[str, ...]:
+    """Say where an unreachable volume is, with the label that the filter compares after CSI translation."""
+    if conflict.reason is not ConflictReason.VOLUME_UNREACHABLE:
+        return ()
+    volume_name = conflict.claim.spec.volume_name
+    location = _describe_node_affinity(volume_name, binder.catalog)
+    plugin = in_tree_plugin(binder.catalog.volumes[volume_name].spec)
+    if plugin and plugin.migrated and plugin.topology_key and binder.csi_nodes.migrated_nodes(plugin).any():
+        is_set = binder.topology.mask(((Requirement(plugin.topology_key, "Exists", ()),),)).any()
+        location += f", going by label {plugin.topology_key}{'' if is_set else ', which no node has'}"
+    return (location,)
 
 
 def _describe_node_affinity(volume: str, catalog: StorageCatalog) -> str:

@@ -177,4 +177,13 @@ class NodeDrainer(Controller):
                     pod, shutdown_mode(api_state, pod), grace_period=self._drain_options.grace_period
                 )
         self.waves += has_evicted
+        if not (has_evicted or self._drain_options.disable_eviction):
+            self._find_pdbs_of_bare_pods(api_state)
         return has_evicted
+
+    def _find_pdbs_of_bare_pods(self, api_state: ApiState) -> None:
+        """Note the PDBs that would refuse the pods without a controller, even with --force."""
+        if bare_pods := [drained for drained in self.pods if drained.action is DrainAction.REFUSE]:
+            pdbs = DisruptionBudgets(api_state)
+            for drained in bare_pods:
+                drained.blocking_pdbs = pdbs.request_eviction(drained.pod)

@@ -211,21 +211,21 @@ def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) ->
 
 
 def _render_reasons(reasons: ReasonsTable) -> Markup:
-    columns = [Column(reasons.title), Column("count", CellKind.NUMBER), Column("nodes", CellKind.NAMES)]
+    columns = [Column("nodes", CellKind.NAMES), Column("count", CellKind.NUMBER), Column(reasons.title)]
     body_rows = []
     for group in reasons.groups:
         if group.pods_text:
             body_rows.append(element("tr", element("td", _pod_list(group), colspan=3), class_="who"))
-        if not group.reasons:
+        if not group.rows:
             body_rows.append(element("tr", element("td", group.message, colspan=3)))
         body_rows += [
             element(
                 "tr",
-                element("td", reason.text),
-                element("td", str(len(reason.nodes)), class_="number"),
-                element("td", _node_names(reason.nodes, reasons.nodes), class_="names"),
+                element("td", _node_names(row.nodes, reasons.nodes), class_="names"),
+                element("td", str(row.count), class_="number"),
+                element("td", *(element("div", line) for line in row.lines)),
             )
-            for reason in group.reasons
+            for row in group.rows
         ]
     # Sorting would separate reasons from the pods that they belong to.
     is_sortable = not any(group.pods_text for group in reasons.groups)

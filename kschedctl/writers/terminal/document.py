@@ -49,6 +49,8 @@ from kschedctl.writers.terminal.wrapping import wrap_text
 _INDENT: Final = 2
 SCREEN_WIDTH: Final = 80
 SCREEN_LINES: Final = 24
+_FACT_LINES: Final = 16
+"""The further lines that any screen but a plain yes may take."""
 _LIMITS: Final = (
     *map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)),
     ScreenLimits(1, causes=0),
@@ -148,10 +150,11 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     if document.diagnostic is not None and document.diagnostic.lists_all_steps:
         return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
+    max_lines = SCREEN_LINES + (0 if document.verdict.display_tone is Tone.YES else _FACT_LINES)
     for limits in _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS:
         text = render_to_string(_screen_parts(document, standard, limits), standard)
         lines = _COLOR_CODE.sub("", text).splitlines()
-        if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= SCREEN_LINES:
+        if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= max_lines:
             break
     return text if standard == display else render_to_string(_screen_parts(document, display, limits), display)
 

@@ -62,9 +62,11 @@ def _skew_detail(hard_counts: HardConstraintCounts, domain_code: int, matching_p
     domain_text = f"{domain} has {plural(matching_pod_count, 'pod')} matching {selector_text(constraint.selector)}"
     skew_phrase = "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
     subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
-    text = f"{subject}: {domain_text}, {_describe_minimum(hard_counts, min_count)}, {skew_phrase} {skew}"
+    emptiest = _emptiest_domains(hard_counts, min_count)
+    text = f"{subject}: {domain_text}, compared with {min_count} in {emptiest}, {skew_phrase} {skew}"
     code = CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard_counts) else CauseCode.SPREAD_SKEW
-    return Detail(PLUGIN_NAME, REASON_SKEW, subject, text, cause=Cause(code, constraint.topology_key))
+    found = (f"{plural(min_count, 'matching pod')} in {emptiest}", f"{matching_pod_count} in {domain}")
+    return Detail(PLUGIN_NAME, REASON_SKEW, subject, text, cause=Cause(code, constraint.topology_key), found=found)
 
 
 def _is_blocked_by_min_domains(hard_counts: HardConstraintCounts) -> bool:
@@ -75,11 +77,10 @@ def _is_blocked_by_min_domains(hard_counts: HardConstraintCounts) -> bool:
     return min_count + hard_counts.self_match > hard_counts.constraint.max_skew
 
 
-def _describe_minimum(hard_counts: HardConstraintCounts, min_count: int) -> str:
+def _emptiest_domains(hard_counts: HardConstraintCounts, min_count: int) -> str:
     if (min_domains_shortfall := _min_domains_shortfall(hard_counts)) is not None:
-        return f"compared with 0 in a missing domain ({min_domains_shortfall})"
-    domains = _format_domains_with_count(hard_counts, min_count) or "the emptiest domain"
-    return f"compared with {min_count} in {domains}"
+        return f"a missing domain ({min_domains_shortfall})"
+    return _format_domains_with_count(hard_counts, min_count) or "the emptiest domain"
 
 
 def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> str:

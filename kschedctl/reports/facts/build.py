@@ -1,0 +1,148 @@
+"""Collect the facts behind blocked workloads from what the filters, the controllers and the cluster have said."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.blocked_cluster import BlockedCluster
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.karpenter import NodeClaim, NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.taint_roles import is_removal_taint
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.facts.model import (
+    EvictionObstacles,
+    LaunchState,
+    NodeUnderWay,
+    QuotedRecord,
+    RejectingNodes,
+    WorkloadFacts,
+)
+from kschedctl.reports.facts.nodes import rejecting_nodes, without_daemon_set_pin
+from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, revision_differences, zones_of
+from kschedctl.reports.model import Blocked
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.controllers.node_drainer import DrainAction
+from kschedctl.simulation.records import MAX_AGE, Records
+from kschedctl.simulation.related_records import related_records
+from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.own_pools import compare_template
+from kschedctl.workloads import WorkloadKey
+
+_STATE_BEFORE: Final[dict[str, LaunchState]] = {
+    "Launched": "not launched",
+    "Registered": "not registered",
+    "Initialized": "not initialized",
+}
+_MAX_WORKLOADS: Final = 100
+"""A list can have thousands of entries, because each bare pod is a workload."""
+
+
+def reports_with_facts(entries: Iterable[BlockedWorkload], cluster: BlockedCluster) -> list[Blocked]:
+    """Word the entries that `blocked_workloads` has returned, and add their facts."""
+    return [
+        replace(blocked_report(entry), facts=_facts(entry, cluster) if index < _MAX_WORKLOADS else None)
+        for index, entry in enumerate(entries)
+    ]
+
+
+def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
+    """Return the facts of a workload, and of the one at the end of its chain, whose cause the headline gives."""
+    store = cluster.records.store
+    root = entry.chain.root if entry.chain else entry
+    rejected = root if root.reasons else entry
+    keys = list(dict.fromkeys([entry.workload, root.workload]))
+    pods = [row for key in keys for row in pods_by_state(key, store)]
+    if entry.pod and any(reason.cause.code == CauseCode.SPREAD_SKEW for reason in entry.reasons):
+        pods += pods_in_same_spread(entry.workload, entry.pod, store)
+    drain = cluster.result if entry.stage is Stage.EVICT else None
+    return WorkloadFacts(
+        nodes_for=None if rejected.workload == entry.workload else named(rejected.workload),
+        nodes=list(_nodes(rejected, cluster)),
+        under_way=list(_nodes_under_way(entry.pod, cluster.records))
+        if entry.pod and entry.stage is Stage.SCHEDULE
+        else [],
+        pods=pods,
+        differences=list(revision_differences(entry.workload, store)),
+        evictions=list(_evictions(entry.workload, drain)) if isinstance(drain, DrainSimulation) else [],
+        recorded=list(dict.fromkeys(row for key in reversed(keys) for row in _recorded(key, cluster.records))),
+    )
+
+
+def _nodes(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[RejectingNodes]:
+    rejection = entry.cause if isinstance(entry.cause, FilterRejection) else None
+    reasons = entry.reasons or (rejection.reasons if rejection else ())
+    if entry.workload.kind == "DaemonSet":
+        reasons = without_daemon_set_pin(reasons)
+    table = cluster.session.cluster.nodes
+    for row in rejecting_nodes(reasons, rejection.narrowing.nodes if rejection else None):
+        nodes = (table.objects[table.row_of[name]] if name in table.row_of else None for name in row.nodes)
+        yield replace(row, zones=zones_of(nodes))
+
+
+def _nodes_under_way(pod: Pod, records: Records) -> Iterator[NodeUnderWay]:
+    store = records.store
+    for claim in sorted(store.all(NodeClaim), key=lambda claim: claim.name):
+        reached = {condition.type for condition in claim.status.conditions if condition.status == "True"}
+        state = next((state for condition, state in _STATE_BEFORE.items() if condition not in reached), None)
+        if "Initialized" in reached or not claim.status.conditions:
+            state = None
+        if claim.is_deleting or (state is None and records.is_older(MAX_AGE, claim.metadata.creation_timestamp)):
+            continue
+        node = store.find(Node, claim.status.node_name)
+        taints = {
+            taint.key
+            for taint in (node.spec.taints if node else ())
+            if taint.is_hard and not (is_removal_taint(taint.key) or is_tolerated(pod.spec.tolerations, taint))
+        }
+        # Karpenter calls a node initialized in spite of a taint that its NodePool does not declare.
+        if state is None and (node is None or node.is_down or not taints):
+            continue
+        pool = store.find(NodePool, claim.metadata.labels.get(NODE_POOL, ""))
+        if pool is not None and not compare_template(pod.spec, pool):
+            yield NodeUnderWay(
+                node_claim=claim.name,
+                pool=pool.name,
+                node=node.name if node else None,
+                state=state or "new",
+                taints=sorted(taints),
+                startup_taints=[taint.key for taint in pool.spec.template.spec.startup_taints],
+            )
+
+
+def _evictions(key: WorkloadKey, drain: DrainSimulation) -> Iterator[EvictionObstacles]:
+    for pod in drain.pods:
+        if pod.workload != key or pod.wave:
+            continue
+        if pod.blocking_pdbs[1:]:
+            obstacles = [f"Several PDBs select it: {', '.join(pdb.name for pdb in pod.blocking_pdbs)}"]
+        else:
+            obstacles = [f"PDB {pdb.name}: {pdb.blocking_reason()}" for pdb in pod.blocking_pdbs]
+        if pod.refusal:
+            obstacles.append(pod.refusal.reason.text)
+        if pod.action is DrainAction.REFUSE:
+            obstacles.append("No controller, so nothing would recreate it")
+        if obstacles:
+            yield EvictionObstacles(pod.pod.full_name, obstacles)
+
+
+def _recorded(key: WorkloadKey, records: Records) -> Iterator[QuotedRecord]:
+    for related in related_records(records, key):
+        record = related.record
+        age = records.age(record.time)
+        yield QuotedRecord(
+            object=named(record.subject),
+            gone=related.is_gone,
+            others=related.others,
+            age_seconds=None if age is None else max(0, int(age)),
+            reason=record.reason,
+            message=record.message,
+        )

@@ -1,0 +1,77 @@
+"""Turn the filters' reasons into rows in which each node appears once."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from kschedctl.causes.reasons import ReasonGroup, narrow, rejected_nodes
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names
+from kschedctl.reports.document import FilterTable, NodesRow, ReasonsForPods
+from kschedctl.reports.explain.rejection_reasons import natural_key
+from kschedctl.reports.explain.short_reasons import short_text
+from kschedctl.reports.facts.model import ComparedReason, NodeStanding, RejectingNodes
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+
+_DAEMON_SET_PIN: Final = Cause(CauseCode.NODE_AFFINITY)
+_MAX_TAINTS: Final = 4
+
+
+def rejecting_nodes(reasons: Sequence[ReasonGroup], own_nodes: Collection[str] | None = None) -> list[RejectingNodes]:
+    """Group nodes by their reasons. By default, the reasons alone decide which nodes are the pod's own."""
+    own = set(narrow(reasons).nodes if own_nodes is None else own_nodes)
+    taints = [reason for reason in reasons if reason.is_lasting_taint and not own.issuperset(reason.nodes)]
+    reserved = rejected_nodes(taints) - own
+    indexes_by_node = group_pairs(
+        (node, index) for index, reason in enumerate(reasons) for node in reason.nodes if node not in reserved
+    )
+    nodes_by_indexes = group_pairs((tuple(indexes), node) for node, indexes in indexes_by_node.items())
+    groups = [(nodes, [reasons[index] for index in indexes]) for indexes, nodes in nodes_by_indexes.items()]
+
+    def distance(group: tuple[list[str], list[ReasonGroup]]) -> tuple[int, ...]:
+        nodes, shared = group
+        return nodes[0] not in own, any(reason.marks_foreign_nodes for reason in shared), len(shared), -len(nodes)
+
+    rows = [
+        _row(nodes, "own" if nodes[0] in own else "other", shared) for nodes, shared in sorted(groups, key=distance)
+    ]
+    return [*rows, _row(sorted(reserved, key=natural_key), "reserved", taints)] if reserved else rows
+
+
+def _row(nodes: list[str], standing: NodeStanding, reasons: Sequence[ReasonGroup]) -> RejectingNodes:
+    compared = [ComparedReason(reason.comparisons.get(nodes[0], reason.text), reason.cause) for reason in reasons]
+    return RejectingNodes(nodes=nodes, count=len(nodes), standing=standing, reasons=compared)
+
+
+def without_daemon_set_pin(reasons: Sequence[ReasonGroup]) -> Sequence[ReasonGroup]:
+    """Keep the reasons of a DaemonSet pod's own node, since the pod was never meant for the others."""
+    return [reason for reason in reasons if reason.cause != _DAEMON_SET_PIN] or reasons
+
+
+def filter_table(title: str, rows: Sequence[RejectingNodes], workload: str = "") -> FilterTable:
+    """Tabulate why nodes reject one pod. Name its `workload` unless the context does."""
+    return FilterTable(title, [ReasonsForPods(workload, workload, list(worded_rows(rows)))])
+
+
+def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
+    """Yield the rows in words. A screen gives a long reason in full only once, and lists only the keys of taints."""
+    stated = set[str]()
+    for row in rows:
+        lines = [reason.text for reason in row.reasons]
+        if row.standing == "reserved":
+            yield NodesRow(row.nodes, lines, row.count, [_reservation(row.reasons)])
+            continue
+        short_lines = [short_text(each.text, each.cause) if each.text in stated else each.text for each in row.reasons]
+        stated.update(lines)
+        location = []
+        if row.zones and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in row.reasons):
+            location = [f"{'These nodes are' if row.count > 1 else 'The node is'} in {format_names(row.zones)}"]
+        yield NodesRow(row.nodes, [*lines, *location], row.count, [*dict.fromkeys(short_lines), *location])
+
+
+def _reservation(taints: Sequence[ComparedReason]) -> str:
+    if not taints[1:]:
+        return short_text(taints[0].text, taints[0].cause)
+    keys = list(dict.fromkeys(taint.cause.key.removeprefix("node-role.kubernetes.io/") for taint in taints))
+    return f"Reserved by the {'taints' if keys[1:] else 'taint'} {format_names(keys, _MAX_TAINTS)}"

@@ -1,0 +1,133 @@
+"""Group a workload's pods by revision and state, and compare an old revision with the template."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.causes.base import named
+from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.constraints import Affinity
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.reports.explain.rejection_reasons import natural_key
+from kschedctl.reports.facts.model import PodsInState, RevisionDifference
+from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
+from kschedctl.simulation.store import Store
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.readiness import is_ready, revision_of
+from kschedctl.workloads.revisions import outdated_pods
+
+
+def pods_by_state(key: WorkloadKey, store: Store) -> list[PodsInState]:
+    """Return the pods of a workload. Those that are not ready come first."""
+    return _rows(key, store.descendant_pods(key, finished=key.kind in ("Job", "Pod")), store)
+
+
+def pods_in_same_spread(key: WorkloadKey, pod: Pod, store: Store) -> Iterator[PodsInState]:
+    """Yield the pods of other workloads that a pod's DoNotSchedule constraints count."""
+    counted = {
+        other.name: other
+        for rule in pod.spec.topology_spread_constraints
+        if rule.when_unsatisfiable == "DoNotSchedule" and rule.label_selector
+        for other in store.pods_matching(pod.namespace, lenient_selector(rule.label_selector))
+        if other.spec.node_name and not (other.is_terminating or other.is_terminal)
+    }
+    for owner, pods in sorted(group_pairs((store.workload_of(other), other) for other in counted.values()).items()):
+        if owner != key:
+            yield from _rows(owner, pods, store)
+
+
+def _rows(key: WorkloadKey, pods: Sequence[Pod], store: Store) -> list[PodsInState]:
+    old_revisions = set(map(_revision, _old_pods(key, store)))  # Its terminating pods are old too.
+    ordered = sorted(pods, key=lambda pod: natural_key(pod.name))
+    groups = group_pairs(((_revision(pod) in old_revisions, _state(pod, store)), pod) for pod in ordered)
+    rows = []
+    for (is_old, state), members in groups.items():
+        nodes = list(dict.fromkeys(pod.spec.node_name for pod in members if pod.spec.node_name))
+        rows.append(
+            PodsInState(
+                workload=named(key),
+                pods=[pod.name for pod in members],
+                old_revision=is_old,
+                state=state,
+                nodes=nodes,
+                zones=zones_of(store.find(Node, name) for name in nodes),
+            )
+        )
+    return sorted(rows, key=lambda row: row.state == "Ready")
+
+
+def zones_of(nodes: Iterable[Node | None]) -> list[str]:
+    """Return the zones of some nodes, or none unless that of each is known."""
+    zones = {zone_from_labels(node.metadata.labels) if node else "" for node in nodes}
+    return [] if "" in zones else sorted(zones)
+
+
+def _state(pod: Pod, store: Store) -> str:
+    """Return a word like that in the STATUS column of `kubectl get pods`, but tell ready pods from running ones."""
+    status = pod.status
+    if pod.is_terminal:
+        return status.reason or status.phase
+    if pod.is_terminating:
+        return "Terminating"
+    if not pod.spec.node_name:
+        return "SchedulingGated" if pod.spec.scheduling_gates else "Pending"
+    if (node := store.find(Node, pod.spec.node_name)) and node.is_down:
+        return "NodeNotReady"
+    for container in (*status.init_container_statuses, *status.container_statuses):
+        if container.waiting_reason:
+            return container.waiting_reason
+    return "Ready" if is_ready(pod) else "NotReady"
+
+
+def _revision(pod: Pod) -> object:
+    return revision_of(pod) or pod.name
+
+
+def _old_pods(key: WorkloadKey, store: Store) -> list[Pod]:
+    workload = store.ownership.workload(key)
+    return outdated_pods(workload, store.replica_sets_of(workload), store.pods_of) if workload else []
+
+
+def revision_differences(key: WorkloadKey, store: Store) -> Iterator[RevisionDifference]:
+    """Compare one old pod with its workload's template."""
+    workload = store.ownership.workload(key)
+    pod = min(_old_pods(key, store), key=lambda pod: (is_ready(pod), pod.name), default=None)
+    if pod is None or not isinstance(workload, ROLLOUT_KINDS):
+        return
+    # A ReplicaSet has the old template, without what admission has added to its pods.
+    owner = store.ownership.workload(store.ownership.owner_chain(pod)[0])
+    old = dict(_settings(owner.spec.template.spec if isinstance(owner, ReplicaSet) else pod.spec))
+    for setting, value in _settings(workload.spec.template.spec):
+        is_pin = key.kind == "DaemonSet" and setting == "required node affinity"
+        if old.get(setting, "") != value and not is_pin:
+            yield RevisionDifference(setting, old.get(setting, ""), value)
+
+
+def _settings(spec: PodSpec) -> Iterator[tuple[str, str]]:
+    """Yield what affects scheduling in a few words each."""
+    yield "nodeSelector", ",".join(f"{key}={value}" for key, value in sorted((spec.node_selector or {}).items()))
+    affinity = spec.affinity or Affinity()
+    required = affinity.node_affinity.required if affinity.node_affinity else None
+    yield "required node affinity", format_node_selector_terms(required.node_selector_terms) if required else ""
+    for name, rules in (("affinity", affinity.pod_affinity), ("anti-affinity", affinity.pod_anti_affinity)):
+        terms = rules.required if rules else ()
+        yield f"required pod {name}", " and ".join(f"per {term.topology_key}" for term in terms)
+    spreads = (
+        f"{rule.when_unsatisfiable} with maxSkew {rule.max_skew} per {rule.topology_key}"
+        for rule in spec.topology_spread_constraints
+    )
+    yield "topology spread", " and ".join(spreads)
+    tolerated = (toleration for toleration in spec.tolerations if not is_status_taint(toleration.key))
+    yield "tolerations", ",".join(sorted(f"{each.key or '*'}={each.value or '*'}" for each in tolerated))
+    yield "priorityClassName", spec.priority_class_name or ""
+    yield "runtimeClassName", spec.runtime_class_name or ""
+    for container in (*spec.containers, *spec.init_containers):
+        requests = container.resources.limits | container.resources.requests
+        for resource, amount in sorted(requests.items()):
+            yield f"{resource} request of {container.name}", str(amount)

@@ -1,0 +1,143 @@
+"""Lay out the facts behind a headline. A table is left out if it would add nothing to the sentences above it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from types import MappingProxyType
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import duration_phrase, format_names
+from kschedctl.reports.blocked import short_title, title_of
+from kschedctl.reports.diagnostic.subject import Answer, short_name
+from kschedctl.reports.document import Block, FilterTable, ReportDocument
+from kschedctl.reports.facts.model import NodeUnderWay, QuotedRecord, WorkloadFacts
+from kschedctl.reports.facts.nodes import filter_table
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table, TableBuilder
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 4, OutputMedium.MARKDOWN: 10})
+_MAX_CHARACTERS: Final = 240
+_MAX_DIFFERENCES: Final = 2
+_SHORT_KINDS: Final = {"PersistentVolumeClaim": "pvc", "PersistentVolume": "pv", "HorizontalPodAutoscaler": "hpa"}
+
+
+def with_fact_tables(document: ReportDocument, entry: Blocked, answer: Answer) -> ReportDocument:
+    """Put the facts of the headline's workload before the command's own tables."""
+    facts = entry.facts or WorkloadFacts()
+
+    def after_facts(blocks: Sequence[Block], *, is_screen: bool) -> list[Block]:
+        tables = [
+            _evictions_table(answer.blocked),
+            _new_nodes_table(entry, facts, answer, is_screen=is_screen),
+            _pods_table(facts, is_screen=is_screen),
+            _records_table(facts, is_screen=is_screen),
+        ]
+        is_replaced = facts.nodes and (is_screen or facts.nodes_for is None)
+        return [
+            *_nodes_tables(entry, facts, is_screen=is_screen),
+            *(table for table in tables if table.rows),
+            *(block for block in blocks if not (is_replaced and isinstance(block, FilterTable))),
+        ]
+
+    screen_blocks = None if document.screen_blocks is None else after_facts(document.screen_blocks, is_screen=True)
+    return replace(document, blocks=after_facts(document.blocks, is_screen=False), screen_blocks=screen_blocks)
+
+
+def _nodes_tables(entry: Blocked, facts: WorkloadFacts, *, is_screen: bool) -> Iterator[FilterTable]:
+    codes = {reason.cause.code for row in facts.nodes for reason in row.reasons}
+    if codes and not (is_screen and codes == {CauseCode.PVC_UNUSABLE}):  # No node has a part in that reason.
+        is_sample = entry.workload.kind == "DaemonSet" and (entry.pods or 0) > sum(row.count for row in facts.nodes)
+        title = "why not for one of its pods" if is_sample else "why not"
+        yield filter_table(title, facts.nodes, short_name(facts.nodes_for) if facts.nodes_for else "")
+
+
+def _evictions_table(entries: Sequence[Blocked]) -> Table:
+    kept = (pod for entry in entries if entry.facts for pod in entry.facts.evictions)
+    pods_by_obstacles = group_pairs((tuple(pod.obstacles), pod.pod) for pod in kept)
+    rows = [Row([NodeNames.from_names(pods), ". ".join(texts)]) for texts, pods in pods_by_obstacles.items()]
+    has_several = sum(map(len, pods_by_obstacles)) > 1
+    columns = [Column("pods", CellKind.NAMES), Column("why not evicted")]
+    return Table(columns, rows if has_several else [], "row", _ROW_LIMITS)
+
+
+def _new_nodes_table(entry: Blocked, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
+    """Tabulate the nodes under way, and each refusal by an autoscaler. Those for other workloads come last."""
+    pairs = [(node.pool, _under_way_text(node)) for node in facts.under_way]
+    scale_up = answer.cluster.scale_up if answer.cluster else None
+    workload = title_of(entry.workload)
+    for group in sorted(scale_up.no_node if scale_up else (), key=lambda group: workload not in group.workloads):
+        scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
+        for reason in group.reasons:
+            outcome = "Unknown" if reason.code == "unknown" else "None"
+            pairs.append((reason.pool or "<all>", f"{outcome}{scope}: {reason.message}"))
+    rows = [
+        Row([NodeNames.from_names(pools), _clipped(text) if is_screen else text])
+        for text, pools in group_pairs((text, pool) for pool, text in pairs).items()
+    ]
+    columns = [Column("pool", CellKind.NAMES), Column("new nodes from the autoscaler")]
+    return Table(columns, rows, "autoscaler result", _ROW_LIMITS)
+
+
+def _under_way_text(node: NodeUnderWay) -> str:
+    text = f"Node {node.node} is {node.state}" if node.node else f"NodeClaim {node.node_claim} is {node.state}"
+    if not node.taints:
+        return text
+    declared = f"the startupTaints {', '.join(node.startup_taints)}" if node.startup_taints else "no startupTaints"
+    return f"{text}, and is tainted with {', '.join(node.taints)}. The NodePool has {declared}"
+
+
+def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
+    """A headline counts the ready and the pending pods, so a screen needs the table only for anything else."""
+    has_old_pods = any(row.old_revision for row in facts.pods)
+    is_counted = {row.state for row in facts.pods} <= {"Ready", "Pending"} or sum(
+        len(row.pods) for row in facts.pods
+    ) < 2
+    adds_facts = has_old_pods or not is_counted or len({row.workload for row in facts.pods}) > 1
+    table = TableBuilder(facts.pods if adds_facts or not is_screen else [])
+    table.add(Column("pods now", CellKind.NAMES), lambda row: NodeNames.from_names(row.pods))
+    table.add(Column("revision", CellKind.NAME), lambda row: "old" if row.old_revision else "new", when=has_old_pods)
+    table.add(Column("state", CellKind.NAME), lambda row: row.state)
+    table.add(Column("nodes", CellKind.NAMES), lambda row: NodeNames.from_names(row.nodes))
+    table.add(
+        Column("zones", CellKind.NAME),
+        lambda row: f"{len(row.zones)} zones" if is_screen and row.zones[1:] else ", ".join(row.zones),
+        when=any(row.zones for row in facts.pods),
+    )
+    notes = [
+        f"Old {difference.setting}: {difference.old or 'none'}. The template has {difference.template or 'none'}."
+        for difference in facts.differences
+    ]
+    if is_screen and (omitted := facts.differences[_MAX_DIFFERENCES:]):
+        notes[_MAX_DIFFERENCES:] = [f"They also differ in {format_names([each.setting for each in omitted])}."]
+    return Table(table.columns, table.rows, "row", _ROW_LIMITS, notes)
+
+
+def _records_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
+    def record_text(record: QuotedRecord) -> str:
+        kind = _SHORT_KINDS.get(record.object.kind, record.object.kind.lower())
+        subject = f"{kind}/{record.object.name}{' (gone)' if record.gone else ''}"
+        others = f" and {record.others:,} more" if record.others else ""
+        message = _clipped(record.message) if is_screen else record.message
+        return ": ".join(filter(None, [subject + others, record.reason, message]))
+
+    states = {row.state for row in facts.pods}
+    table = TableBuilder([record for record in facts.recorded if record.message or record.reason not in states])
+    table.add(
+        Column("age", CellKind.NAME),
+        lambda record: "-" if record.age_seconds is None else duration_phrase(record.age_seconds),
+    )
+    table.add(Column("recorded"), record_text)
+    return Table(table.columns, table.rows, "record", _ROW_LIMITS)
+
+
+def _clipped(text: str) -> str:
+    """Shorten a message in the middle, because it often ends with the innermost error."""
+    half = _MAX_CHARACTERS // 2
+    if len(text) <= _MAX_CHARACTERS:
+        return text
+    return f"{text[:half].rsplit(' ', 1)[0]} ... {text[-half:].split(' ', 1)[-1]}"
