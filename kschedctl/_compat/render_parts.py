@@ -18,7 +18,6 @@ from kschedctl.reports.document import (
     FactList,
     Headline,
     NodeReason,
-    NodesRow,
     ReasonsForPods,
     ReasonsTable,
     ReportDocument,
@@ -169,10 +168,7 @@ class ReasonSection(Struct, frozen=True):
 
 def sectioned_why_table(title: str, sections: Sequence[ReasonSection], look: DisplayOptions, *, wide: bool) -> Any:
     """Draw several groups of reasons."""
-    groups = [
-        ReasonsForPods(s.title(None), s.title(look.width // 2), list(map(NodesRow.of, s.reasons)), s.message)
-        for s in sections
-    ]
+    groups = [ReasonsForPods(s.title(None), s.title(look.width // 2), s.reasons, s.message) for s in sections]
     return _one(ReasonsTable(title, groups), look, wide)
 
 

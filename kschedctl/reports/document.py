@@ -95,11 +95,6 @@ class NodesRow(Struct, frozen=True):
     screen_lines: Sequence[str] = ()
     """Shorter lines for the default terminal view, if there are any."""
 
-    @classmethod
-    def of(cls, reason: NodeReason) -> NodesRow:
-        """Return the row for a single reason."""
-        return cls(reason.nodes, [reason.text], len(reason.nodes))
-
 
 class ReasonsForPods(Struct, frozen=True):
     """The reasons for one group of pods.
@@ -107,14 +102,22 @@ class ReasonsForPods(Struct, frozen=True):
     Attributes:
         pods_text: The pods. Empty if the context makes that clear.
         short_pods_text: A shorter form for narrow output.
-        rows: The nodes with their reasons, the most important first.
+        reasons: The nodes with their reasons, the most important first.
         message: Printed if there are no reasons.
     """
 
     pods_text: str
     short_pods_text: str
-    rows: Sequence[NodesRow]
+    reasons: Sequence[NodeReason | NodesRow]
     message: str = ""
+
+    @property
+    def rows(self) -> list[NodesRow]:
+        """The reasons, with a row of its own for each single one."""
+        return [
+            each if isinstance(each, NodesRow) else NodesRow(each.nodes, [each.text], len(each.nodes))
+            for each in self.reasons
+        ]
 
 
 class ReasonsTable(Struct, frozen=True):
@@ -139,7 +142,7 @@ class ReasonsTable(Struct, frozen=True):
     @classmethod
     def single_group(cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None) -> ReasonsTable:
         """Build a table with a single unnamed group."""
-        return cls(title, [ReasonsForPods("", "", list(map(NodesRow.of, reasons)))], total_nodes)
+        return cls(title, [ReasonsForPods("", "", reasons)], total_nodes)
 
 
 class FilterTable(ReasonsTable, frozen=True):
@@ -299,6 +302,7 @@ class ReportDocument(Struct, frozen=True):
         diagnostic: The evidence, next steps and doubts that follow the verdict.
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
         prefers_tables: Whether those tables are the answer, so that a full screen only counts the further findings.
+        fact_count: How many of the first `blocks` are the facts behind the headline.
     """
 
     verdict: Headline = Headline(Tone.PLAIN, "")
@@ -317,6 +321,7 @@ class ReportDocument(Struct, frozen=True):
     diagnostic: Diagnostic | None = None
     screen_blocks: Sequence[Block] | None = None
     prefers_tables: bool = False
+    fact_count: int = 0
 
 
 def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:

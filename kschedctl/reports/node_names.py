@@ -72,7 +72,7 @@ def count_by_pool_or_zone(node_names: Collection[str], nodes: Sequence[LocatedNo
         return []
     *_, domain_noun, groups = min(grouping_options)
     if len(groups) == 1:
-        return [f"{len(node_names):,} in {domain_noun} {groups[0][0]}"]
+        return [f"in {domain_noun} {groups[0][0]}"]
     prefix = "pool " if domain_noun == "pool" else ""
     shown_groups = groups if len(groups) <= max_lines else groups[: max_lines - 1]
     count_lines = [f"{node_count} in {prefix}{group}" for group, node_count in shown_groups]

@@ -8,6 +8,7 @@ from kschedctl.causes.filter_wording import WORDING
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from tests.support import manifests as m
 from tests.support.causes import DATA, GPU, NO_REQUESTS, bound_claim, gpu_spec, owned, result, run
+from tests.support.screen_laws import assert_fits
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -132,7 +133,7 @@ def test_success_keeps_its_scores_among_many_notes(monkeypatch):
     lines = run(
         "explain", cluster, m.deployment("api", 3, m.pod_spec(2000, **m.zone_spread("api")))
     ).stdout.splitlines()
-    assert len(lines) <= 24
+    assert_fits("\n".join(lines))
     assert any("TOTAL" in line for line in lines)
 
 

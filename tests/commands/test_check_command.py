@@ -22,6 +22,7 @@ from kschedctl.errors import ClusterError
 from kschedctl.writers import prometheus
 from tests.support import manifests as m
 from tests.support.check_clusters import app, checked, nodes, write
+from tests.support.screen_laws import assert_fits
 
 FIXTURES = Path(__file__).parents[2] / "fixtures/check"
 CLUSTER = ("-c", str(FIXTURES / "cluster.yaml"))
@@ -52,7 +53,8 @@ def test_many_causes_fit_one_screen(run, tmp_path):
     apps = [app(f"long-name-of-app-{i}", "a1", "b1", cpu=50, pod={"nodeSelector": {f"k{i}": "v"}}) for i in range(12)]
     done = run("check", "-c", write(tmp_path / "c.json", *nodes(), *(obj for app in apps for obj in app)))
     lines = done.out.splitlines()
-    assert (done.code, len(lines) <= 24, max(map(len, lines)) <= 80) == (1, True, True)
+    assert (done.code, max(map(len, lines)) <= 80) == (1, True)
+    assert_fits(done.out)
     assert any("Next step" in line for line in lines)
 
 

@@ -6,6 +6,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case
 from tests.support.check_clusters import app, nodes
+from tests.support.screen_laws import assert_fits
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -15,7 +16,8 @@ FULL = [*nodes(), *app("web", "a1", "a2", "b1", "b2", cpu=3000), m.pdb("web", ma
 def passages(case, *options):
     """Return the passages of a screen, each on one line."""
     screen = cli.run(*case.arguments, "--no-fixes", *options).stdout
-    assert options or len(screen.splitlines()) <= 24
+    if not options:
+        assert_fits(screen)
     return [" ".join(passage.split()) for passage in screen.split("\n\n")]
 
 

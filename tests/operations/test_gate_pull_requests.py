@@ -15,6 +15,7 @@ from kschedctl.reports.schema import shipped_schema
 from tests.support import manifests as m
 from tests.support.own_formats import scenario
 from tests.support.pull_requests import CONFIG_MAP, NAMESPACE, NODES, STUCK, app, deploy, key, write
+from tests.support.screen_laws import assert_fits
 
 
 def changes(result):
@@ -286,7 +287,7 @@ def test_comment_and_screen_stay_within_their_limits(gate, run):
     assert any("Next step:" in line for line in lines[:24])
     assert len(comment) <= 60_000
     assert comment.count("<details>") == comment.count("</details>") > 0
-    assert len(gate([], [app(f"w{i}", 1, 70) for i in range(70)])[0].out.splitlines()) <= 24
+    assert_fits(gate([], [app(f"w{i}", 1, 70) for i in range(70)])[0].out)
 
 
 def test_oversized_comment_is_cut_outside_of_its_folds(gate, monkeypatch):

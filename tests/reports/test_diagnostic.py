@@ -18,6 +18,7 @@ from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article
 from kschedctl.writers.markdown import markdown_pieces
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
+from tests.support.screen_laws import assert_fits
 
 SUBJECT = ScreenSubject(result="RESULT", question="QUESTION", failure="FAILURE")
 
@@ -99,7 +100,7 @@ def test_every_part_is_on_the_screen_and_lists_are_counted(count):
     text = rendered(table_pieces, diagnostic, screen_blocks=tables)
     wide_text = rendered(wide_pieces, diagnostic, blocks=tables)
 
-    assert len(text.splitlines()) <= 24
+    assert_fits(text)
     assert all(
         part in text for part in ("EVIDENCE", "LOSS", "STEP", "kubectl get pods", "cause-0", "doubt-0", "pod-0")
     )

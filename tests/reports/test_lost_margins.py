@@ -8,11 +8,12 @@ import pytest
 
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.gallery.clusters import ask
-from tests.gallery.terminal import COLUMNS, ROWS, screen_of
+from tests.gallery.terminal import COLUMNS, screen_of
 from tests.support import manifests as m
 from tests.support.cases import Case, patched
 from tests.support.check_clusters import NODES, app
 from tests.support.node_pools import POOL, RECREATE, move
+from tests.support.screen_laws import assert_fits
 
 WEB = app("web", *NODES, cpu=900, strategy=RECREATE)
 PLANS = {
@@ -32,6 +33,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
 
     for max_lines in (1, 12, 24):
         monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", max_lines)
+        monkeypatch.setattr("kschedctl.writers.terminal.document.TALL_SCREEN_LINES", max_lines)
         assert " ".join(warnings) in " ".join(run("view", "report.json", "-o", "table").out.split())
 
 
@@ -41,6 +43,7 @@ def test_lost_margins_do_not_hide_the_first_node_to_remove(run, monkeypatch):
     Path("report.json").write_text(report)
     first_node = json.loads(report)["nodes"][0]["name"]
     monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", 1)
+    monkeypatch.setattr("kschedctl.writers.terminal.document.TALL_SCREEN_LINES", 1)
 
     rows = [line.split()[:2] for line in run("view", "report.json", "-o", "table").out.splitlines()]
     assert ["1", first_node] in rows
@@ -67,4 +70,4 @@ def test_passing_gate_with_a_doubt_and_a_lost_margin_fits_a_terminal(monkeypatch
     screen = screen_of(ask("gate", [database], [storage_class, *app("web", "a1", "b1", cpu=1500)]))
 
     assert screen.report["scenarios"][0]["impact"]["lostMargins"]
-    assert screen.row_count <= ROWS
+    assert_fits(screen.text)

@@ -1,4 +1,4 @@
-"""At 80 columns, an answer takes at most 24 lines."""
+"""At 80 columns, a plain yes takes at most 24 lines, and any other answer 40."""
 
 import re
 
@@ -8,6 +8,7 @@ from tests.support import cli
 from tests.support.builders import ZONE, node, pod
 from tests.support.input_files import write_files
 from tests.support.own_formats import catalogue, scenario
+from tests.support.screen_laws import assert_fits
 
 NODES = [f"ip-10-0-{number}-17.eu-west-1.compute.internal" for number in range(32)]
 
@@ -96,7 +97,7 @@ def test_a_no_has_its_causes_and_next_step_on_one_screen(run, command, causes):
     lines = result.stdout.splitlines()
     assert not result.passed
     assert "Next step" in result.stdout
-    assert len(lines) <= 24
+    assert_fits("\n".join(lines))
     assert [cause for cause in causes if cause not in " ".join(result.stdout.split())] == []
 
 
@@ -108,7 +109,7 @@ def test_a_yes_fits_one_screen(run, command):
     result = run(command)
 
     assert result.passed
-    assert len(result.stdout.splitlines()) <= 24
+    assert_fits(result.stdout)
 
 
 def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_memory(run):

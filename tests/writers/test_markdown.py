@@ -116,10 +116,10 @@ def test_reasons_are_grouped_under_bold_workload_rows():
     )
 
     assert render(reasons)[1].splitlines()[2:] == [
-        "| **Job/a\\_b** |  |  |",
-        "| cordoned | 2 | n1, n2 |",
-        "| **Pod/b** |  |  |",
-        "| gated |  |  |",
+        "|  |  | **Job/a\\_b** |",
+        "| n1, n2 | 2 | cordoned |",
+        "|  |  | **Pod/b** |",
+        "|  |  | gated |",
     ]
 
 

@@ -34,11 +34,17 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     evidence = [*map(as_sentence, facts), *_rounding_evidence(pdb)]
     if blocking.pending_pods:
         evidence.append(f"It is waiting for {format_names(blocking.pending_pods, 2)} to be scheduled.")
+    reason = f"PDB {pdb.name} allows no eviction, because {no_eviction_clause(pdb)}"
+    pods = [pod for pod in selected_pods(store, pdb) if pod.full_name in blocking.pods]
+    are_bare = bool(pods) and not any(pod.metadata.controller for pod in pods)
+    if are_bare and all(pod.spec.restart_policy in ("Never", "OnFailure") for pod in pods):
+        evidence.append("Its pods there run once and have no controller. --force does not bypass a PDB.")
+        return Wording(reason, tuple(evidence), "Wait until those pods end. Nothing would recreate them")
     outcome = "would wait forever to evict" if blocking.waits_forever else "cannot evict"
     evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
-    reason = f"PDB {pdb.name} allows no eviction, because {no_eviction_clause(pdb)}"
-    return Wording(reason, tuple(evidence), advice, tuple(commands), proposals=tuple(_relaxations(pdb, blocking)))
+    proposals = () if are_bare else tuple(_relaxations(pdb, blocking))  # maxUnavailable needs a controller.
+    return Wording(reason, tuple(evidence), advice, tuple(commands), proposals=proposals)
 
 
 def _relaxations(pdb: PdbState, blocking: BlockingPdb) -> Iterator[Proposal]:

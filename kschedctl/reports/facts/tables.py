@@ -30,22 +30,23 @@ def with_fact_tables(document: ReportDocument, entry: Blocked, answer: Answer) -
     """Put the facts of the headline's workload before the command's own tables."""
     facts = entry.facts or WorkloadFacts()
 
-    def after_facts(blocks: Sequence[Block], *, is_screen: bool) -> list[Block]:
+    def fact_tables(*, is_screen: bool) -> list[Block]:
         tables = [
             _evictions_table(answer.blocked),
             _new_nodes_table(entry, facts, answer, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
             _records_table(facts, is_screen=is_screen),
         ]
-        is_replaced = facts.nodes and (is_screen or facts.nodes_for is None)
-        return [
-            *_nodes_tables(entry, facts, is_screen=is_screen),
-            *(table for table in tables if table.rows),
-            *(block for block in blocks if not (is_replaced and isinstance(block, FilterTable))),
-        ]
+        return [*_nodes_tables(entry, facts, is_screen=is_screen), *(table for table in tables if table.rows)]
 
-    screen_blocks = None if document.screen_blocks is None else after_facts(document.screen_blocks, is_screen=True)
-    return replace(document, blocks=after_facts(document.blocks, is_screen=False), screen_blocks=screen_blocks)
+    def own_blocks(blocks: Sequence[Block]) -> list[Block]:
+        return [block for block in blocks if not (facts.nodes and isinstance(block, FilterTable))]
+
+    if document.screen_blocks is not None:
+        document = replace(document, screen_blocks=fact_tables(is_screen=True) + own_blocks(document.screen_blocks))
+    whole = fact_tables(is_screen=False)
+    others = document.blocks if facts.nodes_for else own_blocks(document.blocks)
+    return replace(document, blocks=[*whole, *others], fact_count=len(whole))
 
 
 def _nodes_tables(entry: Blocked, facts: WorkloadFacts, *, is_screen: bool) -> Iterator[FilterTable]:

@@ -44,17 +44,19 @@ def quiet_article(document: ReportDocument) -> Markup:
 def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
     """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
+    facts = blocks[: document.fact_count]
     diagnostic = document.diagnostic or Diagnostic()
     panels = [_passage(passage) for passage in first_cause_passages(replace(diagnostic, steps=diagnostic.steps[:2]))]
     panels += _further_panels(diagnostic)
     pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
     if pool_chart is None:
         main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)
-        leading_blocks = [main_table] if main_table and document.diagnostic else blocks[:1]
-        blocks = [block for block in blocks if block is not leading_blocks[0]]
+        leading_blocks = facts or ([main_table] if main_table and document.diagnostic else blocks[:1])
         summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary capped")
     else:
         charts = [chart for chart in charts if chart is not pool_chart]
+        leading_blocks = facts
+        panels += map(render_block, facts)
         text_column = [element("div", *panels, class_="summary")] if panels else []
         summary = element("div", *text_column, render_chart(pool_chart), class_="overview")
     article_elements = [*_header(document), summary]
@@ -66,7 +68,7 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
     details = [_passage(step_paragraphs(step, "Alternative")) for step in diagnostic.steps[2:]]
     if diagnostic.details:
         details.append(render_facts(FactList.from_pairs(diagnostic.details)))
-    details += map(render_block, blocks)
+    details += (render_block(block) for block in blocks if not any(block is shown for shown in leading_blocks))
     if (charts or pool_chart) and details:
         article_elements.append(element("h2", "Details", class_="rule"))
     return element("article", *article_elements, *details, data_node_suffix=document.node_suffix or None)

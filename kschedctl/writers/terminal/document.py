@@ -49,8 +49,8 @@ from kschedctl.writers.terminal.wrapping import wrap_text
 _INDENT: Final = 2
 SCREEN_WIDTH: Final = 80
 SCREEN_LINES: Final = 24
-_FACT_LINES: Final = 16
-"""The further lines that any screen but a plain yes may take."""
+TALL_SCREEN_LINES: Final = 40
+"""The lines that any screen but a plain yes may take."""
 _LIMITS: Final = (
     *map(ScreenLimits, (12, 8, 5, 4, 3, 2, 1)),
     ScreenLimits(1, causes=0),
@@ -150,7 +150,7 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     if document.diagnostic is not None and document.diagnostic.lists_all_steps:
         return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
-    max_lines = SCREEN_LINES + (0 if document.verdict.display_tone is Tone.YES else _FACT_LINES)
+    max_lines = SCREEN_LINES if document.verdict.display_tone is Tone.YES else TALL_SCREEN_LINES
     for limits in _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS:
         text = render_to_string(_screen_parts(document, standard, limits), standard)
         lines = _COLOR_CODE.sub("", text).splitlines()

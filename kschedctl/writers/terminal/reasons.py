@@ -20,7 +20,7 @@ from kschedctl.writers.terminal.long_names import node_cells
 from kschedctl.writers.terminal.table import omitted_note
 from kschedctl.writers.terminal.wrapped_text import WrappedText
 
-_MAX_ROWS: Final = 5
+_MAX_ROWS: Final = 6
 _MAX_NODE_LINES: Final = 3
 _INDENT: Final = 2
 _MIN_WIDTH: Final = 12
@@ -40,8 +40,8 @@ def render_reasons(reasons: ReasonsTable, display: DisplayOptions, medium: Outpu
         parts.append(
             _table(reasons, rows, display, is_wide=is_wide) if rows else WrappedText(safe_text(group.message))
         )
-        if omitted_nodes := sum(row.count for row in group.rows[len(rows) :]):
-            parts.append(Text(omitted_note(omitted_nodes, "node"), "dim"))
+        if omitted_rows := len(group.reasons) - len(rows):
+            parts.append(Text(omitted_note(omitted_rows, "row"), "dim"))
     if omitted_groups := len(reasons.groups) - len(groups):
         parts.append(Text(omitted_note(omitted_groups, "group"), "dim"))
     return Group(*parts)
@@ -74,4 +74,6 @@ def _summary(row: NodesRow, reasons: ReasonsTable, max_width: int) -> tuple[str,
     if row.count == reasons.total_nodes:
         return (f"all {row.count:,}",)
     lines = count_by_pool_or_zone(row.nodes, reasons.nodes, _MAX_NODE_LINES)
-    return tuple(map(safe_text, lines)) if len(lines) == 1 or row.count > 2 * _MAX_NODE_LINES else ()
+    if len(lines) == 1:
+        return (safe_text(f"{row.count:,} {lines[0]}"),)
+    return tuple(map(safe_text, lines)) if row.count > 2 * _MAX_NODE_LINES else ()

@@ -10,6 +10,7 @@ from kschedctl.reports.explain.pod_states import present_state
 from kschedctl.reports.model import WorkloadProgress
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list
+from tests.support.screen_laws import assert_fits
 
 FIXTURES = Path(__file__).parents[3] / "fixtures"
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -49,13 +50,13 @@ def test_only_what_exists_gets_the_present_tense(run, target, state):
 
 @pytest.mark.parametrize(
     ("command", "manifest", "titles"),
-    [("explain", "pod.yaml", ["TOTAL", "FILTERED OUT"]), ("preempt", "trainer.yaml", ["VICTIM"])],
+    [("explain", "pod.yaml", ["TOTAL", "WHY NOT"]), ("preempt", "trainer.yaml", ["VICTIM"])],
 )
 def test_quickstart_has_its_tables_on_one_screen(run, command, manifest, titles):
     screen = run(command, str(FIXTURES / "quickstart" / manifest), "-c", str(FIXTURES / "quickstart/cluster.yaml")).out
 
     assert all(title in screen for title in titles)
-    assert len(screen.splitlines()) <= 24
+    assert_fits(screen)
 
 
 def test_pods_with_one_cause_share_a_screen_with_the_filter_reasons(run):
@@ -64,8 +65,8 @@ def test_pods_with_one_cause_share_a_screen_with_the_filter_reasons(run):
 
     screen = run("explain", "-c", cluster, "--no-fixes").out
 
-    assert (screen.count("✗"), screen.count("FILTERED OUT")) == (1, 1)
-    assert len(screen.splitlines()) <= 24
+    assert (screen.count("✗"), screen.count("WHY NOT")) == (1, 1)
+    assert_fits(screen)
 
 
 def test_gang_that_does_not_fit_is_the_cause_of_each_member(run):
@@ -85,7 +86,7 @@ def test_every_victim_of_a_cascade_is_on_the_screen(run):
 
     assert all(victim["name"] in screen for victim in json.loads(run(*arguments, "-o", "json").out)["victims"])
     assert "default/batch is deleted permanently" in screen
-    assert len(screen.splitlines()) <= 24
+    assert_fits(screen)
 
 
 @pytest.mark.parametrize("command", ["explain", "preempt"])

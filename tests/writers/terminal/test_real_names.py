@@ -59,4 +59,4 @@ def test_single_node_is_not_truncated_for_the_sake_of_a_summarized_row():
     text = "PDB payments/ledger allows no disruption: 1 of 1 pods healthy, 1 needed by minAvailable 1"
     rows = [ReasonGroup(text=text, plugin="", nodes=nodes) for nodes in (NODES, NODES[:1])]
     lines = render(ReasonsTable("reason", [ReasonsForPods("", "", rows)], total_nodes=len(NODES)), 80)
-    assert [line.split()[-1] for line in lines[1::2]] == ["all", NODES[0]]
+    assert [line.split()[0] for line in lines[1::2]] == ["all", NODES[0]]

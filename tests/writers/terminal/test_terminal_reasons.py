@@ -31,19 +31,19 @@ def test_reason_column_widens_when_node_lists_are_short():
     lines = drawn(ReasonsTable.single_group("why not", [Reason(long, ["n1"]), Reason("cordoned", ["n2", "n3"])]))
 
     assert lines == [
-        f"  {'WHY NOT':{len(long)}}  COUNT  NODES",
-        f"  {long}      1  n1",
-        f"  {'cordoned':{len(long)}}      2  n2, n3",
+        "  NODES   WHY NOT",
+        f"  n1      {long}",
+        "  n2, n3  cordoned",
     ]
 
 
 @pytest.mark.parametrize(
     ("total", "shown"),
-    [(100, "all"), (101, "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9, n10, n11, n12, n13 +86"), (None, "+86")],
+    [(100, "all 100"), (101, f"{', '.join(nodes(15))} +85"), (None, "+85")],
     ids=["all of them", "all but one", "not to be told"],
 )
 def test_reason_that_applies_to_every_node_shows_all(total, shown):
-    assert drawn(ReasonsTable.single_group("why not", [Reason("no", nodes(100))], total))[1].endswith(shown)
+    assert drawn(ReasonsTable.single_group("why not", [Reason("no", nodes(100))], total))[1].endswith(f"{shown}  no")
 
 
 @pytest.mark.parametrize("wide", [False, True])
@@ -51,7 +51,7 @@ def test_more_than_six_reasons_require_wide_output(wide):
     lines = drawn(ReasonsTable.single_group("why not", [Reason(f"reason {i}", ["n1"]) for i in range(8)]), wide=wide)
 
     assert len(lines) == (9 if wide else 8)
-    assert ("2 more reasons, see -o wide" in lines[-1]) is not wide
+    assert ("2 more rows, see -o wide" in lines[-1]) is not wide
 
 
 @pytest.mark.parametrize("total", [None, 5])
@@ -64,15 +64,15 @@ def test_long_node_names_are_never_wrapped(width, wide, total):
     assert max(map(len, lines)) <= width
     shown = [word for line in lines for word in line.split() if "x7k" in word]
     assert all(word.startswith("gke") for word in shown)
-    assert len(shown) >= (5 if wide and total is None else 1) or lines[1].endswith("5  all")
+    assert len(shown) >= (5 if wide and total is None else 1) or lines[1].startswith("  all 5 ")
 
 
 def test_long_names_stay_in_their_column():
     reasons = [Reason("cordoned", [f"{POOL}-a", f"{POOL}-b"]), Reason("gone", [f"{POOL}-a"])]
     assert drawn(ReasonsTable.single_group("why not", reasons, 9)) == [
-        "  WHY NOT   COUNT  NODES",
-        f"  cordoned      2  {POOL}-a +1",
-        f"  gone          1  {POOL}-a",
+        f"  {'NODES':{len(POOL) + 5}}  WHY NOT",
+        f"  {POOL}-a +1  cordoned",
+        f"  {POOL}-a     gone",
     ]
 
 
@@ -94,15 +94,11 @@ def test_each_workload_shows_its_title_and_reasons():
     ]
 
     assert drawn(ReasonsTable("stay pending", groups)) == [
-        "  STAY PENDING                   COUNT  NODES",
         "  Deployment/web: 30 pods",
-        "    reason 0                         2  n1, n2",
-        "    reason 1                         2  n1, n2",
-        "    reason 2                         2  n1, n2",
-        "    reason 3                         2  n1, n2",
-        "    2 more reasons, see -o wide",
+        "  NODES   STAY PENDING",
+        *(f"  n1, n2  reason {i}" for i in range(6)),
         "  Pod/gated",
-        "    waits for a gate",
+        "  waits for a gate",
     ]
     assert any("web-29" in line for line in drawn(ReasonsTable("stay pending", groups), wide=True))
 

@@ -1,0 +1,121 @@
+"""Every command that reports a blocked workload has its nodes, pods and records, in every format."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import karpenter as k
+from tests.support import manifests as m
+from tests.support import recorded_states as r
+from tests.support.cases import Case, labeled, patched, web
+from tests.support.check_clusters import app, nodes, running
+from tests.support.screen_laws import hidden_obstacles
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+FAST = {"nodeSelector": {"disk": "fast"}}
+NODES = [
+    labeled(m.node("a1", cpu=1000), {"disk": "fast"}),
+    labeled(m.node("a2", cpu=1500), {"disk": "slow"}),
+    m.node("b1", "b"),
+    m.node("c1", "c", tainted=True),
+    m.node("c2", "c", cpu=1000, tainted=True),
+]
+LARGE = web(1, 2000, **FAST)
+PENDING = running(LARGE, "")
+COMMANDS = {
+    "explain": Case("explain", [*NODES, *PENDING]),
+    "check": Case("check", [*NODES, *PENDING]),
+    "drain": Case("drain b2", [*NODES, labeled(m.node("b2"), {"disk": "fast"}), *running(LARGE, "b2")]),
+} | {name: Case(name, NODES, [LARGE]) for name in ("simulate", "gate", "preempt", "capacity")}
+
+
+def facts_of(case):
+    return case.run("--no-fixes").report["blocked"][0]["facts"]
+
+
+def screen_of(case, *options):
+    return cli.run(*case.arguments, "--no-fixes", *options).text
+
+
+@pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
+def test_each_node_is_in_one_row_with_all_its_reasons(case):
+    rows = [row for row in facts_of(case)["nodes"] if row["nodes"] != ["b2"]]
+    assert [(row["nodes"], row["standing"], {each["cause"]["code"] for each in row["reasons"]}) for row in rows] == [
+        (["a1"], "own", {"InsufficientResource"}),
+        (["b1"], "other", {"NodeSelector"}),
+        (["a2"], "other", {"InsufficientResource", "NodeSelector"}),
+        (["c1", "c2"], "reserved", {"UntoleratedTaint"}),
+    ]
+    assert ["1500m" in str(row) for row in rows] == [False, False, True, False]
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
+@pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
+def test_every_format_has_what_the_node_has(case, output):
+    facts_of(case)
+    assert "found disk=slow" in screen_of(case, "-o", output).partition('type="application/json"')[0]
+
+
+def test_node_has_every_volume_that_it_cannot_reach():
+    storage = running(m.stateful_set("db", 2, m.pod_spec(1), zonal=True), "a1", "b1")
+    volumes = [{"name": f"v{i}", "persistentVolumeClaim": {"claimName": f"data-db-{i}"}} for i in range(2)]
+    cluster = [*nodes(), m.node("c1", "c"), *(obj for obj in storage if obj["kind"].startswith("Persistent"))]
+    rows = facts_of(Case("explain", cluster, [web(volumes=volumes)]))["nodes"]
+    assert {row["zones"][0]: len(row["reasons"]) for row in rows} == {"a": 1, "b": 1, "c": 2}
+
+
+def test_old_revision_is_compared_with_the_template():
+    old = m.stateful_set("db", 2, m.pod_spec(100, **m.one_per_node("db")))
+    revision = {"controller-revision-hash": "old"}
+    pods = [labeled(r.pod(f"db-{index}", old, on), revision) for index, on in enumerate(["a1", ""])]
+    new = m.stateful_set("db", 2, m.pod_spec(100)) | {"status": {"updateRevision": "new"}}
+    facts = facts_of(Case("explain", [r.node("a1"), new, *pods]))
+    assert [(row["pods"], row["oldRevision"], row["state"], row["zones"]) for row in facts["pods"]] == [
+        (["db-1"], True, "Pending", []),
+        (["db-0"], True, "Ready", ["a"]),
+    ]
+    assert [(each["setting"], each["template"]) for each in facts["differences"]] == [
+        ("required pod anti-affinity", "")
+    ]
+
+
+def test_shared_spread_rule_brings_in_the_pods_that_it_counts():
+    cluster = [m.node("a1"), m.node("b1", "b", tainted=True), *app("api", "a1", "a1"), *app("other", "a1")]
+    facts = facts_of(Case("explain", cluster, [web(**m.zone_spread("api"))]))
+    assert [row["workload"]["name"] for row in facts["pods"]] == ["api"]
+
+
+@pytest.mark.parametrize("output", ["markdown", "html"])
+def test_records_are_masked_and_escaped(output):
+    pod = r.pod("solo", on="", spec=m.pod_spec(9000))
+    message = "<img src=x> cannot reach https://jo:hunter2@example.com/x"
+    case = Case("explain", [r.node("a1"), pod, r.event(pod, "Unfamiliar", message, component="agent")])
+    assert [(row["reason"], row["ageSeconds"]) for row in facts_of(case)["recorded"]] == [("Unfamiliar", 60)]
+    text = screen_of(case, "-o", output)
+    assert "pod/solo: Unfamiliar" in text
+    assert "hunter2" not in text
+    assert "<img src=x>" not in text
+
+
+@pytest.mark.parametrize(("min_available", "obstacle_count"), [(1, 2), (0, 1)])
+def test_bare_pod_has_its_pdb_as_an_obstacle_too(min_available, obstacle_count):
+    pod = labeled(m.pod("solo", m.pod_spec(1, nodeName="a1")), {"app": "solo"})
+    (kept,) = facts_of(Case("drain a1", [*nodes(), pod, m.pdb("solo", minAvailable=min_available)]))["evictions"]
+    assert len(kept["obstacles"]) == obstacle_count
+
+
+@pytest.mark.parametrize(("age", "expected"), [(3, [["example.com/starting"]]), (600, [])])
+def test_new_node_has_its_taints_beside_those_of_its_pool(age, expected):
+    in_pool = {"karpenter.sh/nodepool": "general"}
+    taint = {"key": "example.com/starting", "effect": "NoSchedule"}
+    status = {"nodeName": "a1", "conditions": [r.condition("Initialized", "True", "Initialized")]}
+    claim = r.aged(m.manifest("karpenter.sh/v1", "NodeClaim", "general-x", status=status), age, labels=in_pool)
+    node = patched(labeled(r.node("a1", age), in_pool), spec={"taints": [taint]})
+    facts = facts_of(Case("explain", [k.pool(), claim, node], [web()]))
+    assert [row["taints"] for row in facts["underWay"]] == expected
+
+
+def test_law_notices_an_obstacle_that_a_screen_lacks():
+    report = COMMANDS["simulate"].run("--no-fixes").report
+    assert list(hidden_obstacles(report, "The release fails")) == [report["blocked"][0]["cause"]["text"]]
