@@ -6,7 +6,16 @@ from typing import Final
 
 from msgspec import field
 
-from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
+from kschedctl.objects.meta import (
+    Int32,
+    Int64,
+    KubeObject,
+    ObjectMeta,
+    RawQuantity,
+    ResourceList,
+    TimedCondition,
+    TopLevel,
+)
 from kschedctl.objects.node import Taint
 
 CONTROLLER_IMAGE: Final = "karpenter/controller"
@@ -62,7 +71,7 @@ class NodeClaimStatus(KubeObject, frozen=True):
     provider_id: str = field(default="", name="providerID")
     capacity: ResourceList = {}
     allocatable: ResourceList = {}
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[TimedCondition, ...] = ()
 
 
 class NodeClaim(TopLevel, frozen=True):
@@ -117,7 +126,7 @@ class NodePoolSpec(KubeObject, frozen=True):
 class NodePoolStatus(KubeObject, frozen=True):
     """`status` of a NodePool. `kschedctl_changed_at` is when its template or limits were last written."""
 
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[TimedCondition, ...] = ()
     kschedctl_changed_at: str | None = None
 
 
@@ -240,7 +249,7 @@ class Ec2NodeClassStatus(KubeObject, frozen=True):
 
     subnets: tuple[Ec2Subnet, ...] = ()
     amis: tuple[Ec2Ami, ...] = ()
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[TimedCondition, ...] = ()
 
 
 class Ec2NodeClass(TopLevel, frozen=True):

@@ -12,6 +12,8 @@ from kschedctl.objects.pod_volumes import Volume
 
 STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 """The waiting reasons of a container that is starting normally."""
+CRASH_REASONS: Final = ("CrashLoopBackOff", "Error", "OOMKilled")
+"""What a container that keeps crashing shows. For part of each backoff, its state is still that of its last exit."""
 
 
 class SchedulingGate(KubeObject, frozen=True):
@@ -98,6 +100,11 @@ class PodSpec(KubeObject, frozen=True):
         """The init containers, followed by the containers."""
         return (*self.init_containers, *self.containers)
 
+    def memory_limit_of(self, container_name: str) -> RawQuantity | None:
+        """Return a container's own memory limit, if it has one."""
+        containers = (container for container in self.all_containers if container.name == container_name)
+        return next((container.resources.limits.get("memory") for container in containers), None)
+
     def map_containers(self, transform: Callable[[Container], Container]) -> Self:
         """Return the spec with `transform` applied to its containers and init containers."""
         containers = map(transform, self.containers)
@@ -154,6 +161,12 @@ class ContainerStatus(KubeObject, frozen=True):
     def failure_reason(self) -> str:
         """The waiting reason, unless the container is starting normally."""
         return "" if (reason := self.waiting_reason) in STARTING_REASONS else reason
+
+    @property
+    def has_crashed_again(self) -> bool:
+        """Whether the container has just failed, as it did the time before."""
+        exits = (self.state.terminated if self.state else None, self.last_state.terminated)
+        return all(terminated is not None and terminated.reason in CRASH_REASONS for terminated in exits)
 
     @property
     def last_exit(self) -> ContainerStateTerminated | None:
@@ -238,7 +251,7 @@ class PodStatus(KubeObject, frozen=True):
     reason: str = ""
     """Why the kubelet rejected or evicted the pod, such as `OutOfcpu`."""
     message: str = ""
-    """The kubelet's words for `reason`. A snapshot keeps them only for an evicted pod."""
+    """The kubelet's words for `reason`. A snapshot keeps them only for a pod that it evicted or rejected."""
 
     @property
     def all_container_statuses(self) -> tuple[ContainerStatus, ...]:

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar, cast
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.events import (
     ATTACHED,
     PREEMPTED,
@@ -29,7 +29,7 @@ from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY
 from kschedctl.objects.leases import CONTROL_PLANE_LEASES, Lease
 from kschedctl.objects.meta import FieldOwnership, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
@@ -197,27 +197,44 @@ def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgsp
 def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read.
 
-    Evictions and preemptions are kept, since their pods are usually deleted.
+    Evictions and preemptions are kept, since their pods are usually deleted. So is why the pods of a Job failed.
     """
     if not any(type(obj) is CoreEvent for obj in objects):
         return list(objects)
     owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
-    failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not _is_healthy(obj)}
+    failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not is_healthy(obj.status)}
     read_kinds = {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))}
     read_kinds |= {*owner_kinds, "NodeClaim", "ConfigMap"}
+    last_warnings = _last_warnings_of_deleted_pods(objects)
 
     def is_relevant(event: CoreEvent) -> bool:
         involved = event.involved_object
         if involved.kind == "Pod":
-            return is_eviction_event(event) or (involved.namespace or event.namespace, involved.name) in failing_pods
+            is_failing = (involved.namespace or event.namespace, involved.name) in failing_pods
+            return is_failing or is_eviction_event(event) or event.full_name in last_warnings
         return (involved.kind in read_kinds and involved.kind != "Service") or event.is_failed_create
 
     return [obj for obj in objects if type(obj) is not CoreEvent or is_relevant(obj)]
 
 
-def _is_healthy(pod: Pod) -> bool:
-    is_unready = any(condition.type == "Ready" and condition.status != "True" for condition in pod.status.conditions)
-    return pod.status.phase == "Succeeded" or (pod.status.phase == "Running" and not is_unready)
+def _last_warnings_of_deleted_pods(objects: Sequence[TopLevel]) -> set[str]:
+    """Return the full name of the latest Warning for each Job and reason. Other controllers replace their pods."""
+    jobs = {(obj.namespace, obj.name) for obj in objects if type(obj) is Job and not obj.status.succeeded}
+    pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod} if jobs else ()
+    warnings = (obj for obj in objects if type(obj) is CoreEvent and obj.type == "Warning")
+    latest = {}
+    for event in sorted(warnings, key=lambda event: epoch_seconds(event.last_seen) or 0):
+        kind, namespace, name = _subject(event)
+        job = (namespace, name.rpartition("-")[0])
+        if kind == "Pod" and job in jobs and (namespace, name) not in pods and event.reason != "FailedScheduling":
+            latest[job, event.reason, is_vague(event.message)] = event.full_name
+    return set(latest.values())
+
+
+def is_healthy(status: PodStatus) -> bool:
+    """Return whether a pod has succeeded, or runs and is ready."""
+    is_unready = any(condition.type == "Ready" and condition.status != "True" for condition in status.conditions)
+    return status.phase == "Succeeded" or (status.phase == "Running" and not is_unready)
 
 
 def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:

@@ -15,29 +15,33 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.admission_policies import MutatingPolicySpec
+from kschedctl.objects.conditions import reports_problem
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ServiceSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
 from kschedctl.objects.node import Node, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
-from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus
+from kschedctl.objects.pod import ContainerState, ContainerStatus, Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_groups import WorkloadSpec
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
 from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata
 from kschedctl.sources.auxiliary_objects import embedded_configuration
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.evidence import bounded, is_healthy
 from kschedctl.sources.field_types import FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 from kschedctl.sources.policy_reduction import without_injected_values
 
 _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
 _SCHEDULER_MESSAGE = "PodScheduled"
-"""The condition whose message is kept, because `explain` compares its own result with it."""
+"""The condition whose message is kept whole, because `explain` compares its own result with it."""
 
 _FAILURE_CONDITIONS = frozenset({"Failed", "FailureTarget", "ReplicaFailure", "Suspended", "Evicted"})
 """The conditions that report a problem when they are true. Most others do when they are false."""
+
+_NO_STATE: Final = ContainerStatus().last_state
+"""The default itself, since the encoder omits a field only if it is that very object."""
 
 _Object = TypeVar("_Object", bound=TopLevel)
 _Struct = TypeVar("_Struct", bound=Struct)
@@ -166,13 +170,14 @@ def _generic_metadata(metadata: Mapping[str, object], keep_annotations: Annotati
 
 def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     if status.message:
-        status = replace(status, message=bounded(status.message) if status.reason == "Evicted" else "")
+        is_kubelets = status.reason == "Evicted" or status.message.startswith("Pod was rejected")
+        status = replace(status, message=bounded(status.message) if is_kubelets else "")
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,
-            container_statuses=_container_statuses(status.container_statuses, spec.containers),
+            container_statuses=_container_statuses(status, status.container_statuses, spec.containers),
             init_container_statuses=_container_statuses(
-                status.init_container_statuses, spec.init_containers, status.phase == "Pending"
+                status, status.init_container_statuses, spec.init_containers, status.phase == "Pending"
             ),
         )
     if not status.conditions:
@@ -183,7 +188,7 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     unscheduled = [
         condition for condition in kept if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
     ]
-    others = [_without_message(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
+    others = [_reduce_pod_condition(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
     return replace(status, conditions=(*others, *unscheduled))
 
 
@@ -193,19 +198,38 @@ def _is_unready(condition: Condition | TimedCondition) -> bool:
 
 
 def _container_statuses(
-    statuses: tuple[ContainerStatus, ...], containers: tuple[Container, ...], is_initializing: bool = False
+    pod_status: PodStatus,
+    statuses: tuple[ContainerStatus, ...],
+    containers: tuple[Container, ...],
+    is_initializing: bool = False,
 ) -> tuple[ContainerStatus, ...]:
-    """Keep actual resources, waiting reasons, and the state of a container that initializes or is resized."""
+    """Keep actual resources, the exits in a failing pod, and the state of what waits, initializes or is resized."""
     kept_statuses = []
     requests = {container.name: container.resources.requests for container in containers}
     for status in statuses:
-        if status.waiting_reason or (status.is_running and is_initializing):
-            kept_statuses.append(status)
-        elif status.resources is not None or status.allocated_resources:
+        state = status.state or _NO_STATE
+        has_resources = status.resources is not None or status.allocated_resources
+        has_exited = state.terminated or status.last_state.terminated
+        has_failed = has_exited and status.last_exit and (state.waiting or not is_healthy(pod_status))
+        kept_state = None
+        if state.waiting and state.waiting.reason:
+            kept_state = replace(state, waiting=replace(state.waiting, message=bounded(state.waiting.message)))
+        elif (state.terminated and has_failed) or (state.running and is_initializing):
+            kept_state = state
+        elif state.running and has_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.
             needs_state = status.name not in requests or (requests[status.name] and not status.allocated_resources)
-            kept_statuses.append(status if needs_state and status.is_running else replace(status, state=None))
+            kept_state = state if needs_state else None
+        if kept_state or has_resources or has_failed:
+            last_state = ContainerState(terminated=status.last_state.terminated) if has_failed else _NO_STATE
+            kept_statuses.append(replace(status, state=kept_state, last_state=last_state))
     return tuple(kept_statuses)
+
+
+def _reduce_pod_condition(condition: Condition) -> Condition:
+    """Keep why a pod is disrupted or not resized. The message of Ready only lists its containers."""
+    is_telling = condition.type != "Ready" and reports_problem(condition)
+    return replace(_without_message(condition), message=bounded(condition.message) if is_telling else "")
 
 
 def _without_message(condition: Condition) -> Condition:
@@ -215,7 +239,8 @@ def _without_message(condition: Condition) -> Condition:
 
 def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
     """Keep the message and times only if the condition reports a problem."""
-    if (condition.status == "True") == (condition.type in _FAILURE_CONDITIONS or condition.type.endswith("Error")):
+    is_bad_when_true = condition.type in _FAILURE_CONDITIONS or condition.type.endswith("Error")
+    if (condition.status == "True") == is_bad_when_true or reports_problem(condition):
         return replace(condition, message=bounded(condition.message))
     if condition.type == "QuotaReserved":  # Kueue preempts the Workloads that were admitted last
         return replace(condition, message="")
@@ -223,9 +248,8 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
 
 
 def _reduce_node(node: Node) -> Node:
-    """Drop the conditions, unless one has the kubelet's reason for being NotReady, or says what no taint does."""
-    unready = filter(_is_unready, node.status.conditions)
-    kept = (condition for condition in unready if not node.is_down or condition.status == "False")
+    """Keep only the conditions that report a problem. If Ready is Unknown, the others only repeat that."""
+    kept = filter(reports_problem, node.status.conditions)
     conditions = tuple(replace(condition, last_heartbeat_time=None) for condition in kept)
     info = node.status.node_info
     return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))

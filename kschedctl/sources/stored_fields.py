@@ -15,8 +15,10 @@ from msgspec.structs import replace
 
 from kschedctl._version import __version__
 from kschedctl.objects.apps import CronJobSpec
-from kschedctl.objects.meta import ObjectMeta
-from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
+from kschedctl.objects.karpenter import Ec2NodeClassStatus, NodeClaimStatus, NodePoolStatus
+from kschedctl.objects.meta import ObjectMeta, TimedCondition
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import ContainerState, ContainerStatus, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata, ScaledObjectSpec
 from kschedctl.sources.field_types import FieldType, field_types
@@ -55,7 +57,8 @@ def as_stored_by(release: ReleaseNumber, api_struct: _Struct) -> _Struct:
         for field in nested_fields
         if (value := getattr(api_struct, field.name))
     }
-    return cast(_Struct, _without_later_entries(release, replace(api_struct, **defaults, **nested_values)))
+    stored = _without_later_entries(release, replace(api_struct, **defaults, **nested_values))
+    return cast(_Struct, _without_records(stored) if release < (0, 10, 0) else stored)
 
 
 @cache
@@ -90,6 +93,37 @@ def _without_later_entries(release: ReleaseNumber, api_struct: Struct) -> Struct
             )
         case _:
             return api_struct
+
+
+def _without_records(api_struct: Struct) -> Struct:
+    """Drop the conditions, messages and container states that 0.10.0 began to keep."""
+    match api_struct:
+        case Node(status=status):
+            ready = (entry for entry in status.conditions if entry.type == "Ready")
+            kept = tuple(entry for entry in ready if entry.status == "False" or not api_struct.is_down)
+            return replace(api_struct, status=replace(status, conditions=kept))
+        case NodeClaimStatus() | NodePoolStatus() | Ec2NodeClassStatus():
+            bare = tuple(TimedCondition(entry.type, entry.status, entry.reason) for entry in api_struct.conditions)
+            return replace(api_struct, conditions=bare)
+        case ContainerStatus() if api_struct.state == ContainerState():
+            return replace(api_struct, state=None)
+        case PodStatus():
+            return replace(
+                api_struct,
+                message=api_struct.message if api_struct.reason == "Evicted" else "",
+                conditions=tuple(
+                    entry if entry.type == "PodScheduled" else replace(entry, message="")
+                    for entry in api_struct.conditions
+                ),
+                container_statuses=_nonempty_statuses(api_struct.container_statuses),
+                init_container_statuses=_nonempty_statuses(api_struct.init_container_statuses),
+            )
+        case _:
+            return api_struct
+
+
+def _nonempty_statuses(statuses: tuple[ContainerStatus, ...]) -> tuple[ContainerStatus, ...]:
+    return tuple(status for status in statuses if status != ContainerStatus(status.name))
 
 
 def _resource_statuses(statuses: tuple[ContainerStatus, ...]) -> tuple[ContainerStatus, ...]:

@@ -142,7 +142,7 @@ def test_only_conditions_that_scheduling_reads_are_kept():
         {"type": "ContainersReady", "status": "False", "message": SECRET},
         {"type": "Ready", "status": "False", "message": SECRET},
         {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes ..."},
-        {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler", "message": SECRET},
+        {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler", "message": "preempting"},
     ]
     item = {
         "apiVersion": "v1",
@@ -152,7 +152,7 @@ def test_only_conditions_that_scheduling_reads_are_kept():
     }
     assert cut(item)["status"]["conditions"] == [
         {"type": "Ready", "status": "False"},
-        {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"},
+        conditions[3],
         conditions[2],
     ]
 

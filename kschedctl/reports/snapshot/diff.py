@@ -13,6 +13,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
 from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.snapshot.info import SnapshotOrigin, snapshot_origin
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
@@ -170,7 +171,7 @@ def _object_change(
         if {"kschedctlDigest", "kschedctlDigests", "kschedctlNoHostData", "managedByHelm"}.isdisjoint(path)
         if "kschedctlOwnership" not in path
         # The load of an HPA changes all the time.
-        if path[:2] not in (("status", "currentMetrics"), ("status", "currentCPUUtilizationPercentage"))
+        if not (isinstance(new_object, HorizontalPodAutoscaler) and path[0] == "status")
         if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # reading an old List derives an empty one
     ]
     return ObjectChange(name=name, fields=field_changes)
