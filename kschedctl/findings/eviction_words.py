@@ -9,6 +9,8 @@ from typing import Final
 
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.recorded_evictions import PastEviction
@@ -39,7 +41,7 @@ def eviction_wording(eviction: PastEviction) -> Wording:
     evidence = [_place_and_time(eviction)]
     advice = ""
     shortage = _LOW_RESOURCE.search(eviction.message)
-    if shortage and (usage := _USAGE.search(eviction.message)):
+    if shortage and (usage := max(_USAGE.finditer(eviction.message), key=_excess, default=None)):
         request = "no request" if usage["request"] == "0" else f"a request of {usage['request']}"
         evidence.append(f"Container {usage['container']} was using {usage['usage']}, with {request}.")
         advice = (
@@ -57,6 +59,15 @@ def evictions_summary(evictions: Sequence[PastEviction]) -> str:
     """Describe the latest of some evictions in a clause, and count the others."""
     latest = eviction_clause(evictions[0])
     return f"{latest} (one of {len(evictions):,} recent evictions)" if evictions[1:] else latest
+
+
+def _excess(usage: re.Match[str]) -> int:
+    """Return the bytes by which a container exceeded its request. The kubelet lists all that did, unsorted."""
+    try:
+        used, requested = (to_resource_units("memory", parse_quantity(usage[name])) for name in ("usage", "request"))
+    except QuantityError:
+        return 0
+    return used - requested
 
 
 def _place_and_time(eviction: PastEviction) -> str:

@@ -18,7 +18,8 @@ class AutoscalerEvents(ProductFact, frozen=True):
 AUTOSCALER_EVENTS: Final = (
     AutoscalerEvents(
         "karpenter",
-        "Disrupt|Drain|Terminat|Repair|Reboot|Consistency|TaintMissing|Interrupt|Instance(Stopping|Unhealthy)",
+        "Disrupt|Drain|Terminat|Repair|Reboot|Consistency|TaintMissing|Interrupt|Instance(Stopping|Unhealthy)"
+        "|ZonalShift",  # it takes away one zone, and launches go on in the others
         source="kubernetes-sigs/karpenter v1.15.2: pkg/events/reason.go; the AWS provider's interruption/events",
     ),
     AutoscalerEvents(
@@ -74,6 +75,19 @@ REFUSED_BEFORE_LAUNCH: Final = ScaleUpEvent(
     source="kubernetes-sigs/karpenter 226646810: pkg/controllers/provisioning/scheduling/nodeclaim.go",
 )
 """These refusals do not depend on what the cloud has available."""
+
+
+FAILED_ZONES: Final = ScaleUpEvent(
+    "InsufficientCapacityError",
+    r"Availability Zone (?:you requested )?\(([\w-]+)\)",
+    source="https://github.com/kubernetes-sigs/karpenter/issues/2275",
+)
+NO_OFFERING_LEFT: Final = ScaleUpEvent(
+    "InsufficientCapacityError",
+    "all requested instance types were unavailable|requirements filtered out all",
+    source="https://github.com/aws/karpenter-provider-aws/issues/5578",
+)
+"""Karpenter avoids the offerings that have just failed, so an earlier failure may say why none is left."""
 
 
 class NodeStateTaints(ProductFact, frozen=True):

@@ -52,7 +52,7 @@ EVICTORS: Final = (
     Evictor(
         outcome="evicted by Cluster Autoscaler, which was removing its node",
         event_reasons=("ScaleDown",),
-        source="https://github.com/kubernetes/autoscaler/tree/master/cluster-autoscaler/core/scaledown/actuation",
+        source="kubernetes-sigs/cluster-autoscaler 574b491bb5: pkg/core/scaledown/actuation/drain.go",
     ),
     Evictor(
         outcome="evicted by its VerticalPodAutoscaler, to apply new requests",
@@ -69,6 +69,11 @@ EVICTORS: Final = (
         status_reasons=("Evicted",),
         event_reasons=("Evicted",),
         source="https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/eviction/helpers.go",
+    ),
+    Evictor(
+        outcome="rejected because its node was shutting down",
+        status_reasons=("NodeShutdown",),
+        source="kubernetes/kubernetes v1.37.3: pkg/kubelet/kubelet.go",
     ),
     Evictor(outcome="stopped by the kubelet", status_reasons=("TerminationByKubelet",), source=_CONDITIONS),
     Evictor(

@@ -24,7 +24,8 @@ class CloudLaunchError(ProductFact, frozen=True):
 _AWS: Final = "aws/karpenter-provider-aws 0237bad7d7: pkg/errors/errors.go"
 LAUNCH_ERRORS: Final = (
     CloudLaunchError(
-        "VcpuLimitExceeded|MaxSpotInstanceCountExceeded|MaxFleetCountExceeded|Quota.?Exceeded",
+        "VcpuLimitExceeded|MaxSpotInstanceCountExceeded|MaxFleetCountExceeded|Quota.?Exceeded"
+        "|OperationNotAllowed.{0,200}quota",  # Azure/AKS#1184
         "a quota of the cloud account is used up",
         "Ask the cloud provider to raise that quota, or let {pool} use instances that count against another",
         source=_AWS,
@@ -36,13 +37,21 @@ LAUNCH_ERRORS: Final = (
         source=_AWS,
     ),
     CloudLaunchError(
+        "AMIAuthorizationFailure|Not authorized for images",
+        "the cloud account may not use its machine image",
+        "Share that image with the account, or select another for {pool}",
+        source=_AWS,
+    ),
+    CloudLaunchError(
         "Unauthorized|AccessDenied|AuthFailure|SpotSLRCreationFailed",
         "the cloud denies the autoscaler a permission",
         "Grant the autoscaler's cloud role the permission that the error or its logs name",
         source=_AWS,
     ),
     CloudLaunchError(
-        "InsufficientInstanceCapacity|UnfulfillableCapacity|ReservationCapacityExceeded",
+        # The provider appends `aws-error-code=UnfulfillableCapacity` to other errors too. The last code is GCE's.
+        "InsufficientInstanceCapacity|(?<!aws-error-code=)UnfulfillableCapacity|ReservationCapacityExceeded"
+        "|RESOURCE_POOL_EXHAUSTED",
         "the cloud is out of capacity for its instance types",
         "Allow more instance types, zones or capacity types in {pool}, or wait until the cloud has capacity again",
         source=_AWS,

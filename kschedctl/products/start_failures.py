@@ -7,7 +7,9 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 _MOVE: Final = "Cordon the node, delete the pod so that it is recreated elsewhere, and uncordon the node"
-_ATTACHED_ELSEWHERE: Final = "Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by)"
+_ATTACHED_ELSEWHERE: Final = (
+    "Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by)|VolumeInUse"
+)
 _ATTACHMENTS: Final = "kubectl get volumeattachments"
 _PODS_ON_NODE: Final = "kubectl get pods -A --field-selector spec.nodeName={node}"
 
@@ -23,7 +25,13 @@ class StartFailure(NamedTuple):
 
 _START_FAILURES: Final = (
     StartFailure(
-        r"^FailedAttachVolume.*(ResourceExhausted|LimitExceeded|max(imum)? number of)",
+        r"^FailedAttachVolume.*((Request|Rate) ?Limit ?Exceeded|TooManyRequests|Throttl)",  # kubernetes#76079
+        "the cloud throttles the requests to attach the volume",
+        "Wait for the retry. If that lasts, find what else calls the cloud's API, or ask for a higher rate limit",
+    ),
+    StartFailure(
+        # OpenStack's words are from rackerlabs/spot#210.
+        r"^FailedAttachVolume.*(ResourceExhausted|LimitExceeded|max(imum)? (allowed )?number of (?!attempts))",
         "the node can attach no more volumes, although the limit that its CSI driver reports allows this one",
         f"{_MOVE}. To prevent it, make the CSI driver report a lower limit (allocatable.count in the CSINode): "
         "boot disks and other devices may use attachment slots",
@@ -63,7 +71,19 @@ _START_FAILURES: Final = (
         "Check the volume that the message names, and the logs of its CSI driver on that node. Keep the PVC",
     ),
     StartFailure(
-        r"^FailedCreatePodSandBox.*(assign an IP|allocate (an )?IP|no (available )?IP|range is full)",
+        r"^VolumePermissionChangeInProgress",  # Kubernetes: pkg/volume/volume_linux.go
+        "the kubelet is giving each file of a volume to the pod's fsGroup",
+        "Wait until it has finished. To skip that next time, set securityContext.fsGroupChangePolicy: OnRootMismatch",
+    ),
+    StartFailure(
+        r"^Pulling:",
+        "the kubelet has begun to pull its image, but has not started its containers",
+        "Check the size of the image, and the node's connection to the registry",
+    ),
+    StartFailure(
+        # The second line has the words of Azure CNI (Azure/AKS#2532) and Calico.
+        r"^FailedCreatePodSandBox.*(assign an IP|allocate (an )?IP|no (available )?IP|range is full"
+        r"|No available addresses|not enough IPs|Assigned 0 out of \d+ requested IP)",
         "the network plugin has no IP address for the pod",
         f"Free or add addresses in the node's subnet or pod CIDR. If other nodes have some: {_MOVE.lower()}",
     ),
@@ -88,7 +108,7 @@ _START_FAILURES: Final = (
 
 @lru_cache(maxsize=256)  # the replicas of a workload fail with the same words
 def start_failure_of(reason: str, message: str) -> StartFailure | None:
-    """Classify a record, if it is about attaching, mounting or the sandbox."""
+    """Classify a record, if it is about attaching, mounting, the sandbox or a slow pull."""
     text = f"{reason}: {message}"
     return next((row for row in _START_FAILURES if re.search(row.pattern, text, re.IGNORECASE | re.DOTALL)), None)
 

@@ -1,4 +1,4 @@
-"""The failed launches that autoscalers have recorded. A node that has joined since ends such a record."""
+"""The failed launches that autoscalers have recorded. A node that has joined in its place ends one."""
 
 from __future__ import annotations
 
@@ -11,8 +11,14 @@ from msgspec.structs import replace
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
-from kschedctl.products.launch_errors import launch_error_of
+from kschedctl.objects.well_known import ZONE
+from kschedctl.products.autoscaler_events import (
+    AUTOSCALER_COMPONENTS,
+    FAILED_ZONES,
+    NO_OFFERING_LEFT,
+    NOMINATION,
+    may_concern_new_nodes,
+)
 from kschedctl.simulation.records import Record, Records, created_after
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import key_of
@@ -26,26 +32,34 @@ _MAX_REPEAT_INTERVAL: Final = 360
 
 def node_pool_failures(records: Records) -> dict[str, Record]:
     """Return the most specific failure of each NodePool, from its own records and those of its NodeClaims."""
-    warnings = sorted(_warnings(records, "NodePool", "NodeClaim"), key=lambda record: record.seconds or 0)
-    return dict(_current_failures(records, [*_unhealthy_conditions(records), *warnings]))
+    cache = records.store.shared_cache  # this runs for each pending workload
+    if node_pool_failures not in cache:
+        failures = [*_unhealthy_conditions(records), *_pool_warnings(records)]
+        cache[node_pool_failures] = list(_current_failures(records, failures))
+    return dict(cache[node_pool_failures])
 
 
 def launch_warnings(records: Records) -> list[Record]:
     """Return the Warnings of all autoscalers that no new node has ended, the most specific first."""
-    warnings = sorted(_warnings(records, "NodePool", "NodeClaim"), key=lambda record: record.seconds or 0)
-    pool_warnings = [record for _, record in _current_failures(records, warnings)]
+    pool_warnings = [record for _, record in _current_failures(records, _pool_warnings(records))]
     return [*reversed(pool_warnings), *_group_warnings(records)]
 
 
+def _pool_warnings(records: Records) -> list[Record]:
+    """Return Karpenter's Warnings, ending with the latest one that names a cause."""
+    warnings = _warnings(records, "NodePool", "NodeClaim")
+    return sorted(warnings, key=lambda record: (not NO_OFFERING_LEFT.targets(record.message), record.seconds or 0))
+
+
 def _current_failures(records: Records, failures: Iterable[Record]) -> Iterator[tuple[str, Record]]:
-    """Yield the failures that still hold, each with its NodePool. Those with an error of the cloud come last."""
-    for record in sorted(failures, key=lambda record: launch_error_of(record.text) is not None):
+    """Yield the failures that still hold, each with its NodePool."""
+    for record in failures:
         kind, _, name = record.subject
         # Karpenter deletes a NodeClaim that fails to launch. Its name is that of the NodePool with a suffix.
         claim = records.store.find(NodeClaim, name)
         pool = name if kind == "NodePool" else name.rpartition("-")[0]
         pool = claim.metadata.labels.get(NODE_POOL, pool) if kind == "NodeClaim" and claim else pool
-        if records.store.find(NodePool, pool) and not _has_newer_node(records, record, pool):
+        if records.store.find(NodePool, pool) and not _has_recovered(records, record, pool):
             yield pool, replace(record, subject=WorkloadKey(kind, "", name))
 
 
@@ -89,11 +103,23 @@ def group_failure(records: Records, group: str) -> Record | None:
 
 def _group_warnings(records: Records) -> Iterator[Record]:
     for record in _warnings(records, "ConfigMap"):
-        if record.component in ("", *AUTOSCALER_COMPONENTS) and not _has_newer_node(records, record):
+        is_own = record.component in ("", *AUTOSCALER_COMPONENTS)
+        if is_own and not created_after(records.store.all(Node), record.seconds):
             yield record
 
 
-def _has_newer_node(records: Records, failure: Record, pool: str = "") -> bool:
-    """Return whether a NodePool, or else the cluster, has gained a node since a failure."""
-    nodes = (node for node in records.store.all(Node) if pool in ("", node.metadata.labels.get(NODE_POOL)))
-    return created_after(nodes, failure.seconds)
+def _has_recovered(records: Records, failure: Record, pool: str) -> bool:
+    """Return whether a NodePool has gained a node in place of one that failed to launch.
+
+    Capacity and subnets fail by zone and instance type, so another node proves nothing to a pod that still waits.
+    """
+    store = records.store
+    nodes = (node for node in store.all(Node) if node.metadata.labels.get(NODE_POOL) == pool)
+    new_zones = {node.metadata.labels.get(ZONE) for node in nodes if created_after([node], failure.seconds)}
+    if not new_zones:
+        return False
+    waiting = [pod for pod in store.pods_on([""]) if not created_after([pod], failure.seconds)]
+    if waiting and (failed_zones := FAILED_ZONES.targets(failure.message)) and new_zones.isdisjoint(failed_zones):
+        return False
+    nominations = (event for pod in waiting for event in records.events_of(pod) if event.reason == NOMINATION.reason)
+    return all(("nodeclaim", failure.subject.name) not in NOMINATION.targets(event.message) for event in nominations)

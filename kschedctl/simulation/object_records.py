@@ -121,7 +121,7 @@ def _condition_records(obj: TopLevel) -> Iterator[Record]:
     conditions = () if is_status_outdated(obj) else getattr(getattr(obj, "status", None), "conditions", ())
     problems = [condition for condition in conditions if reports_problem(condition)]
     if isinstance(obj, NodeClaim):  # each step of a launch waits for the one before
-        problems.sort(key=lambda condition: (condition.type != "Launched", condition.type != "Registered"))
+        problems.sort(key=lambda step: (step.type != "Launched", step.type != "Registered", step.type == "Ready"))
         del problems[1:]
     for condition in problems:
         if condition.reason not in _UNTELLING_REASONS and (condition.reason or condition.message):

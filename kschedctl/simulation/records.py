@@ -289,8 +289,10 @@ class Records:
     def start_failure(self, pod: Pod) -> Record | None:
         """Return why a bound pod does not run, or None if it does or may simply need more time."""
         status = pod.status
-        if any(container.failure_reason for container in status.all_container_statuses):
-            return self.container_failures(pod)[0]
+        restarts = not (pod.is_terminal or pod.is_terminating)
+        for container in status.all_container_statuses:
+            if container.failure_reason or (restarts and container.has_crashed_again):
+                return _container_record(pod, container, self.of_bound_pod(pod))
         if status.phase != "Pending":
             return None
         warnings = [event for event in self.of_bound_pod(pod) if event.is_warning and event.reason not in _PROGRESS]
@@ -384,12 +386,11 @@ def _exit_fields(pod: Pod, status: ContainerStatus) -> str:
     """Return the fields that describe a container's last exit. They stand in for its message, which is not read."""
     if (last_exit := status.last_exit) is None:
         return ""
-    limits = next((spec.resources.limits for spec in pod.spec.all_containers if spec.name == status.name), {})
     fields = {
         "container": status.name,
         "lastState": last_exit.reason if status.failure_reason else "",
         "exitCode": str(last_exit.exit_code),
-        "limits.memory": limits.get("memory") if last_exit.reason == "OOMKilled" else "",
+        "limits.memory": pod.spec.memory_limit_of(status.name) if last_exit.reason == "OOMKilled" else "",
     }
     return " ".join(f"{name}={value}" for name, value in fields.items() if value)
 

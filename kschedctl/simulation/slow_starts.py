@@ -59,8 +59,9 @@ def unstarted_wording(records: Records, pod: Pod, record: Record) -> Wording:
 
 def unready_pod_wording(records: Records, pod: Pod) -> Wording:
     """Return the evidence and the advice for a pod that runs, but is not ready."""
-    warnings = (event for event in records.events_of(pod) if event.is_warning and event.reason != "FailedScheduling")
-    evidence = quotation("Its latest warning is", next((warning.text for warning in warnings), ""))
+    warnings = (event for event in records.of_bound_pod(pod) if event.is_warning)
+    latest = max(warnings, key=lambda warning: warning.seconds or 0, default=None)
+    evidence = quotation("Its latest warning is", latest.text if latest else "")
     advice = f"Find out why {pod.name} is not ready"
     if _holds_back_all_peers(records, pod):
         advice += (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from shlex import join
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.start_failures import start_failure_of
 
@@ -22,7 +22,6 @@ _REASON_AND_ADVICE: Final = {
         "the kubelet cannot build the configuration of {container}",
         "Check its ConfigMaps, Secrets and securityContext",
     ),
-    "CrashLoopBackOff": ("{container} keeps crashing", "Read the logs of the last crash"),
     "PodInitializing": ("its init containers do not finish", "Check what its init containers wait for"),
     "ContainerCreating": (
         "the kubelet has not created its containers, and no Event says why",
@@ -39,17 +38,32 @@ def start_wording(pod: Pod, record: Record) -> Wording:
     if failure := start_failure_of(record.reason, record.message):
         command = failure.command.format(node=join([pod.spec.node_name]))
         return Wording(failure.cause, evidence, failure.next_step, (command,) if command else ())
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    if record.reason in CRASH_REASONS:
+        return _crash_wording(pod, evidence)
+    statuses = pod.status.all_container_statuses
     name = next((status.name for status in statuses if status.waiting_reason == record.reason), "")
     image = next((container.image for container in pod.spec.all_containers if container.name == name), "")
     reason, advice = _REASON_AND_ADVICE.get(record.reason, _UNKNOWN_FAILURE)
     reason = reason.format(
         container=f"container {name}" if name else "its container", image=f"image {image}" if image else "its image"
     )
-    command = describe_command("Pod", pod.namespace, pod.name)
-    if record.reason == "CrashLoopBackOff":
+    return Wording(reason, evidence, advice, (describe_command("Pod", pod.namespace, pod.name),))
+
+
+def _crash_wording(pod: Pod, evidence: tuple[str, ...]) -> Wording:
+    statuses = pod.status.all_container_statuses
+    status = next((status for status in statuses if status.failure_reason or status.has_crashed_again), None)
+    container = f"container {status.name}" if status and status.name else "its container"
+    if status is None or status.last_exit is None or status.last_exit.reason != "OOMKilled":
         command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
-    return Wording(reason, evidence, advice, (command,))
+        return Wording(f"{container} keeps crashing", evidence, "Read the logs of the last crash", (command,))
+    reason = f"{container} keeps crashing, and was last OOMKilled"
+    # The reason is the same if the node runs out of memory, so this does not claim that the limit was reached.
+    if limit := pod.spec.memory_limit_of(status.name):
+        advice = f"Raise resources.limits.memory of {container}, or make it use less"
+        return Wording(f"{reason} with a memory limit of {limit}", evidence, advice)
+    advice = f"Request the memory that {container} needs, or make it use less. It has no memory limit of its own"
+    return Wording(reason, evidence, advice)
 
 
 def unbound_claim_wording(claim: str, node: str) -> Wording:

@@ -22,7 +22,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
@@ -93,12 +93,14 @@ class Contradiction(Struct, frozen=True):
         scope: What it casts doubt on.
         record: The evidence.
         is_reproduced: Returns whether the simulation of the unchanged cluster fails too. It may be slow.
+        outcome: What came of a record that is no failure in itself, as a clause in our own words.
     """
 
     stage: Stage
     scope: Scope
     record: Record
     is_reproduced: Callable[[], bool] = bool
+    outcome: str = ""
 
 
 class Contradictions:
@@ -358,10 +360,11 @@ class Contradictions:
 
     def of_pools(self, pools: Iterable[str] | None) -> Iterator[Contradiction]:
         """Yield one recorded failure to add a node for each of some NodePools or node groups, or of all."""
-        records_by_pool = self._futile_launches | self._declined_scale_ups | self._launch_failures
-        for pool in records_by_pool if pools is None else dict.fromkeys(pools):
-            record = records_by_pool.get(pool) or group_failure(self.records, pool)
-            if record is not None:
+        records_by_pool = self._declined_scale_ups | self._launch_failures
+        for pool in dict.fromkeys([*self._futile_launches, *records_by_pool] if pools is None else pools):
+            if pool in self._futile_launches and pool not in records_by_pool:
+                yield self._futile_launches[pool]
+            elif record := records_by_pool.get(pool) or group_failure(self.records, pool):
                 yield Contradiction(Stage.SCHEDULE, Scope("Pool", "", pool), record)
 
     @cached_property
@@ -386,13 +389,18 @@ class Contradictions:
         return records_by_pool
 
     @cached_property
-    def _futile_launches(self) -> dict[str, Record]:
+    def _futile_launches(self) -> dict[str, Contradiction]:
         """For each pool, a scale-up whose node cannot take its pod."""
         from kschedctl.simulation.futile_launches import futile_launch
 
         launches = (futile_launch(self.records, pod) for pod in self._pending_pods if not pod.spec.node_name)
         return {
-            launch.pool: replace(launch.record, message=f"node {launch.node.name} did not help: {launch.node.text}")
+            launch.pool: Contradiction(
+                Stage.SCHEDULE,
+                Scope("Pool", "", launch.pool),
+                launch.record,
+                outcome=f"node {launch.node.name} did not help: {launch.node.text}",
+            )
             for launch in filter(None, launches)
         }
 
@@ -405,7 +413,7 @@ def _has_run(pod: Pod, record: Record) -> bool:
     """Return whether a pod has started on its node. No prediction says that its program works."""
     init = pod.status.init_container_statuses
     is_waiting = any(status.waiting_reason for status in init) and not any(status.is_running for status in init)
-    return record.reason == "CrashLoopBackOff" or (record.reason == "PodInitializing" and not is_waiting)
+    return record.reason in CRASH_REASONS or (record.reason == "PodInitializing" and not is_waiting)
 
 
 def _is_declined_scale_up(record: Record) -> bool:

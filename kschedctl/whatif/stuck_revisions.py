@@ -28,7 +28,8 @@ OLD_REVISION: Final = "OldRevision"
 _NEXT_REVISION: Final = "(next)"
 _IMAGE_FAILURE: Final = re.compile(r"Image|Registry|Signature")
 _SPEC_FAILURE: Final = re.compile(
-    r"^(?:CrashLoopBackOff|CreateContainer|RunContainer|PodInitializing)|(?:secret|configmap)s? \S+ not found"
+    r"^(?:CrashLoopBackOff|Error:|OOMKilled|CreateContainer|RunContainer|PodInitializing)"
+    r"|(?:secret|configmap)s? \S+ not found"
 )
 """The failures that a template can cause. A new pod would meet those of the node or a volume again."""
 

@@ -235,6 +235,10 @@ def _pool_findings(
         pool = after.cluster.objects.find(NodePool, name)
         if not is_about_other_nodes(contradiction.record, own_nodes, contradictions.records.store, pool):
             step = scale_up_step(contradiction.record, name)
+            if contradiction.outcome:
+                step = (
+                    f"Find out why that node could not take the pod, since the next one of pool {name} may not either"
+                )
             yield _finding(RECORDED_SCALE_UP_FAILURE, contradiction, unknown_if(counted), step)
 
 
@@ -436,6 +440,8 @@ def _finding(
     if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then
         clause = f"the autoscaler has recently declined to add any node for {title_of(record.subject)}"
     recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
+    if contradiction.outcome:
+        recorded = f"The autoscaler added a node for {title_of(record.subject)}, but {contradiction.outcome}."
     failure = start_failure_of(record.reason, record.message)
     step = failure.next_step if failure else step
     commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []

@@ -16,7 +16,7 @@ from kschedctl.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import as_sentence
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.api_state import TERMINATION_GRACE
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.missing_pods import Shortfall
     from kschedctl.whatif.simulate import SimulationResult
 
-_CONFIGURATION_FAILURES: Final = ("CrashLoopBackOff", "CreateContainerConfigError", "FailedMount")
+_CONFIGURATION_FAILURES: Final = (*CRASH_REASONS, "CreateContainerConfigError", "FailedMount")
 
 
 @runs_on(SettledCluster)
