@@ -110,6 +110,7 @@ class Records:
     def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
         self.objects = objects
         self._headers = headers
+        self._start_failures: dict[int, tuple[Pod, Record]] = {}
 
     @cached_property
     def store(self) -> Store:
@@ -288,6 +289,12 @@ class Records:
 
     def start_failure(self, pod: Pod) -> Record | None:
         """Return why a bound pod does not run, or None if it does or may simply need more time."""
+        known_pod, failure = self._start_failures.get(id(pod), (None, None))  # each stuck pod is asked about often
+        if known_pod is not pod and (failure := self._read_start_failure(pod)) is not None:
+            self._start_failures[id(pod)] = (pod, failure)
+        return failure
+
+    def _read_start_failure(self, pod: Pod) -> Record | None:
         status = pod.status
         restarts = not (pod.is_terminal or pod.is_terminating)
         for container in status.all_container_statuses:

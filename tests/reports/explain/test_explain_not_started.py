@@ -39,11 +39,11 @@ def test_container_waiting_reason_is_reported(run, target, output):
 
 
 @pytest.mark.parametrize("options", [[], ["--redact", "names"]])
-def test_snapshot_keeps_waiting_reason_but_not_message(run, options):
+def test_snapshot_keeps_waiting_reason_and_only_redaction_drops_its_message(run, options):
     assert run("snapshot", "convert", cluster(stuck()), "-o", "snapshot.json", *options).code == 0
 
     assert "ImagePullBackOff" in run("explain", "-c", "snapshot.json").out
-    assert "private detail" not in Path("snapshot.json").read_text()
+    assert ("private detail" in Path("snapshot.json").read_text()) == (not options)
 
 
 def test_failing_init_container_is_named(run):
