@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import CronJob
+from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.conditions import reports_problem
 from kschedctl.objects.events import SETUP_REASONS, is_vague
@@ -114,6 +114,8 @@ def _still_holds(records: Records, event: Record, obj: TopLevel) -> bool:
         return not obj.status.conditions  # they repeat each failure for as long as it lasts
     if isinstance(obj, WORKLOAD_TYPES) and not isinstance(obj, CronJob) and event.reason == "FailedCreate":
         return event == records.refusal(obj)
+    if isinstance(obj, WORKLOAD_TYPES) and not isinstance(obj, Job | CronJob):
+        return event.is_warning  # operators log their daily work on their own Deployments
     return True
 
 

@@ -15,7 +15,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 
 _SPEC_FIELDS: Final = ("containers", "init_containers", "affinity", "tolerations", "topology_spread_constraints")
 _METADATA_FIELDS: Final = ("labels", "owner_references")
-_STATUS_FIELDS: Final = ("conditions", "container_statuses")
+_STATUS_FIELDS: Final = ("conditions", "container_statuses", "init_container_statuses")
 _MAX_CACHE_SIZE: Final = 1 << 14
 """The cache size, which bounds memory if most pods are unique."""
 

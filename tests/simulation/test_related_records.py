@@ -124,7 +124,7 @@ def test_crash_has_its_exit_and_limit_but_not_its_message(read, state):
 
 def test_recovered_pod_has_no_records(read):
     pod = with_container(s.pod("web-abc-1", s.LIVE_RS), state={"running": {}}, lastState=OOM)
-    records = read(pod, *history(pod, NO_SECRET))
+    records = read(pod, *history(pod, NO_SECRET), s.event(s.LIVE, "SecretUpdated", type_="Normal"))
     assert (start_failure(records), rows(records)) == (None, [])
     assert not reduce_object(records.store.all(Pod)[0]).status.container_statuses
 
