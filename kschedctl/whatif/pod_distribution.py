@@ -70,12 +70,19 @@ class PodDistribution(Struct, frozen=True):
         counts: The pods in each domain, the fullest first.
         domain_by_node: The domain of each node that the pods use or are meant for.
         rule: The rule that asks for spreading, if there is one.
+        workloads: The workloads of the counted pods.
     """
 
     topology_key: str
     counts: dict[str, int]
     domain_by_node: dict[str, str]
     rule: SpreadSetting | None = None
+    workloads: frozenset[WorkloadKey] = frozenset()
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether the rule counts the pods of several workloads."""
+        return len(self.workloads) > 1
 
     @property
     def fullest(self) -> str:
@@ -145,7 +152,7 @@ def has_pod_affinity(pod: Pod) -> bool:
 
 def uneven_distribution(store: Store, pods: Sequence[Pod]) -> PodDistribution | None:
     """Return the worst way in which the bound pods of one revision are uneven, or None if they are even."""
-    if len(pods) < 2:
+    if not pods or not (pods[1:] or pods[0].spec.topology_spread_constraints):  # a constraint may count other pods
         return None
     uneven = [distribution for distribution in _distributions(store, pods) if distribution.is_uneven]
     return max(uneven, key=lambda distribution: distribution.needs_attention, default=None)
@@ -159,7 +166,8 @@ def _distributions(store: Store, pods: Sequence[Pod]) -> Iterator[PodDistributio
         if counted_pods := _counted_pods(store, rule, pods):
             topology_key = _meant_key(rule.term.topology_key, store.nodes)
             ruled_keys.add(topology_key)
-            yield _distribution(topology_key, nodes, counted_pods, rule)
+            workloads = frozenset(map(store.workload_of, counted_pods))
+            yield replace(_distribution(topology_key, nodes, counted_pods, rule), workloads=workloads)
     for topology_key in _DEFAULT_MAX_SKEW:
         if topology_key not in ruled_keys and not has_pod_affinity(sample):
             yield _distribution(topology_key, nodes, pods, None)
@@ -171,7 +179,7 @@ def _candidate_nodes(store: Store, pods: Sequence[Pod]) -> list[Node]:
     sample = replace(pods[0], spec=replace(pods[0].spec, volumes=()))
     all_nodes = store.nodes
     names = own_nodes(sample, all_nodes, store.find).names.union(pod.spec.node_name for pod in pods)
-    if len(names) == 1:
+    if len(names) == 1 and pods[1:]:
         return [node for node in all_nodes if node.name in names or not is_system_node(node)]
     return [node for node in all_nodes if node.name in names]
 

@@ -51,11 +51,13 @@ def with_tested_step(
         return uneven  # a better spread is not worth an outage or a volume
     definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
     restart = StrategicPatch(str(key), _RESTART)
-    if cause.code in _CAUSES_IN_THE_PAST and (proof := _trial(cluster, key, distribution, restart)):
+    may_suffice = cause.code in _CAUSES_IN_THE_PAST or distribution.is_shared
+    if may_suffice and (proof := _trial(cluster, key, distribution, restart)):
         command = kubectl_on("rollout restart", key)
         words = replace(uneven.wording, advice=f"Restart {key.full_name}", commands=(command,))
         uneven = replace(uneven, restart=proof, wording=words)
-    if uneven.restart == "passes":
+    # An edit could make a shared rule count this workload alone, which hides the skew and leaves it in place.
+    if uneven.restart == "passes" or distribution.is_shared:
         return uneven
     for step in rule_changes(workload, distribution, cause):
         proof = None if definitions.refuses(step.changes) else _trial(cluster, key, distribution, *step.changes)

@@ -8,6 +8,8 @@ from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.placement.uneven import UnevenCause, UnevenFacts, uneven_cause
 from kschedctl.causes.placement.wording import uneven_placement_wording
 from kschedctl.findings.checks.placement import UNEVEN_SPREAD
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.present_model import UnevenPods
@@ -34,7 +36,7 @@ def explain_unevenness(
         cause=cause.code,
         guess=cause.is_guess,
         needs_attention=distribution.needs_attention and not is_intended,
-        wording=uneven_placement_wording(distribution, cause),
+        wording=_wording(key, distribution, cause),
         finding=UNEVEN_SPREAD.id,
     )
     if not uneven.needs_attention:
@@ -49,6 +51,18 @@ def explain_unevenness(
     with fix_errors():
         return with_tested_step(uneven, cluster, key, distribution, cause)
     return uneven
+
+
+def _wording(key: WorkloadKey, distribution: PodDistribution, cause: UnevenCause) -> Wording:
+    words = uneven_placement_wording(distribution, cause)
+    if not distribution.is_shared:
+        return words
+    evidence = words.evidence[:1] if cause.is_guess else words.evidence  # the rest suggests an edit of the rule
+    others = format_names(sorted(other.name for other in distribution.workloads - {key}), 2)
+    return Wording(
+        f"its spread over {distribution.topology_key}, which also counts {others}, is uneven",
+        (f"Taking their pods together, {words.reason}.", *evidence),
+    )
 
 
 def _cause(cluster: Cluster, key: WorkloadKey, distribution: PodDistribution) -> UnevenCause:
@@ -69,5 +83,7 @@ def _cause(cluster: Cluster, key: WorkloadKey, distribution: PodDistribution) ->
 
 def uneven_caveat(cluster: Cluster, key: WorkloadKey, pod_count: int, uneven: UnevenPods) -> Caveat:
     """Return the note on an uneven workload."""
-    words = replace(uneven.wording, reason=f"{key.full_name} has {pod_count:,} pods, but {uneven.wording.reason}")
+    words = replace(
+        uneven.wording, reason=f"{key.full_name} has {plural(pod_count, 'pod')}, but {uneven.wording.reason}"
+    )
     return caveat_of(UNEVEN_SPREAD.finding(words, [key], commands=words.commands), cluster.allowed_caveats)
