@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import Place
 from kschedctl.findings.finding import Finding, Prominence, Weight
-from kschedctl.objects.apps import Job
+from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.model import (
     Caveat,
@@ -24,9 +24,10 @@ from kschedctl.reports.model import (
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Workload, replica_count
 from kschedctl.workloads.job import concurrent_pods
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.workload import key_of, user_facing_key
 
 
 def scheduler_summary(
@@ -130,8 +131,14 @@ def pod_summary(
 
 
 def workload_summary(workload: Workload, *, from_cluster: bool) -> WorkloadSummary:
-    """Summarize the workload whose replica is evaluated."""
-    workload_key = user_facing_key(workload)
+    """Summarize the workload whose replica is evaluated.
+
+    A workload of the cluster stands for itself. But a ReplicaSet is a mere revision of its custom resource, and
+    Kueue holds a suspended Job under its owner's name.
+    """
+    is_part = isinstance(workload, ReplicaSet) or (isinstance(workload, Job) and workload.spec.suspend)
+    is_own = from_cluster and not is_part and embedded_template_path(workload) is None
+    workload_key = key_of(workload) if is_own else user_facing_key(workload)
     role = workload.name.removeprefix(f"{workload_key.name}-")
     return WorkloadSummary(
         kind=workload_key.kind,
