@@ -127,11 +127,12 @@ def explain(
 
     Pass a manifest, or name a pod or workload in the cluster. For a manifest, show how many replicas fit. For a
     workload, show its ready pods, why any are missing or unevenly spread, and where one more would go. For a running
-    pod, show whether it would return to its node, and for an evicted one, what happened. Without arguments, list what
-    is stuck, grouped by cause.
+    pod, show whether it would return to its node, and for any other, what happened. A PVC or PDB stands for its
+    workloads. Without arguments, list what is stuck, grouped by cause.
 
     For node/NAME, show whether the node takes pods, what fills it, and what keeps a drain or its autoscaler from
-    removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted.
+    removing it. A node fails if it is unhealthy, or cordoned with pods that cannot be evicted. "nodes" lists all
+    nodes and what they have free.
 
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
     uncertain result also gives 2. For a workload, the code includes one more replica. For a manifest, it is about the
@@ -144,7 +145,7 @@ def explain(
 
     from .inputs import load_cluster
     from .output import observer_for, writer_for
-    from .pod_arguments import may_name_nodes, named_nodes, split_arguments, with_pod_type
+    from .pod_arguments import is_node_list, may_name_nodes, named_nodes, split_arguments, with_pod_type
     from .pod_results import print_pod_results
     from .pod_selection import select_pods
     from .progress import progress_observer
@@ -172,10 +173,18 @@ def explain(
     nodes = node_options.selected_nodes()
     with collect_timings(timing) as timings:
         loaded = None
-        if may_name_nodes(references, selector):
+        may_list_nodes = is_node_list(references) and not (paths or selector)
+        if may_list_nodes or may_name_nodes(references, selector):
             from .explain_nodes import print_node_results
 
-            scope = QuestionScope(candidates.namespace, paths, references, changes.has_changes, is_cluster_wide=True)
+            scope = QuestionScope(
+                candidates.namespace,
+                paths,
+                references,
+                changes.has_changes,
+                is_cluster_wide=True,
+                is_about_single_pods=may_list_nodes,
+            )
             loaded = load_cluster(
                 cluster,
                 scheduler,
@@ -187,7 +196,9 @@ def explain(
                 scope=scope,
             )
             pods = [with_pod_type(argument, loaded) if argument in references else argument for argument in pods or []]
-            if (node_names := named_nodes(split_arguments(pods)[1], paths, selector)) is not None:
+            lists_nodes = may_list_nodes and is_node_list(references, loaded, candidates.namespace)
+            node_names = [] if lists_nodes else named_nodes(split_arguments(pods)[1], paths, selector)
+            if node_names is not None:
                 if nodes or suggestions != SuggestionOptions():
                     raise UsageError(_ONLY_FOR_PODS)
                 return print_node_results(prepared_changes.apply_to(loaded), node_names, selector, report, fix_file)

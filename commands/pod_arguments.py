@@ -61,6 +61,13 @@ def may_name_nodes(references: Sequence[str], selector: str | None = None) -> bo
     return any(_is_node_type(text.rpartition("/")[0]) or (selector and _is_node_type(text)) for text in references)
 
 
+def is_node_list(references: Sequence[str], cluster: Cluster | None = None, namespace: str | None = None) -> bool:
+    """Return whether the only reference is `nodes`, unless the `cluster` has a pod of that name."""
+    if len(references) != 1 or not _is_node_type(references[0]):
+        return False
+    return cluster is None or cluster.records.store.find(Pod, references[0], namespace or "default") is None
+
+
 def with_pod_type(reference: str, cluster: Cluster) -> str:
     """Turn `no/web` into `no/pod/web` if a namespace of that name has such a pod, and no node has the pod's name."""
     prefix, _, name = reference.rpartition("/")

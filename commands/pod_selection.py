@@ -35,6 +35,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
+from kschedctl.workloads.readiness import is_ready
 from kschedctl.writers.formats import Format
 
 from .change_options import PreparedChanges
@@ -66,11 +67,11 @@ class SelectedPods(Struct, frozen=True):
     namespace: str | None = None
     """If no pod was named: the namespace that was asked about."""
     hint: str = ""
-    """If that namespace has no pending pods: where others are."""
+    """If that namespace has no pending pods: where others are, and which nodes are down."""
     caveats: Sequence[Caveat] = ()
     """If nothing is pending: what may hide a pending pod from the input. Also `eviction_note`."""
     evicted: Sequence[Explanation] = ()
-    """The reports on the named pods that no longer run."""
+    """The reports on the named pods that no longer run, and on workloads that need none."""
     eviction_note: Caveat | None = None
     """If no pod was named: the recent evictions."""
 
@@ -156,6 +157,8 @@ def select_pods(
     )
     if selector:
         changed_cluster = changes.apply_to(loaded_cluster)
+        if with_shortfalls:
+            return _selection_by_state(changed_cluster, selector, manifest_options)
         return _selection_for_pods(changed_cluster, _select_by_label(changed_cluster, selector, manifest_options))
     manifest_paths = [rereadable(path, sys.stdin.buffer) for path in manifest_paths]
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
@@ -176,10 +179,12 @@ def select_after_changes(
 ) -> SelectedPods:
     """Change the cluster, and select pods by manifest or name, or else all pending pods."""
     if manifest_paths or object_references:
-        evicted = _evicted_reports(cluster, object_references, namespace) if with_shortfalls else {}
-        references = [reference for reference in object_references if reference not in evicted]
-        requests = _pod_requests(cluster, changes, manifest_paths, references, namespace, observer)
-        return SelectedPods(requests, evicted=list(evicted.values()))
+        reports: list[Explanation] = []
+        if with_shortfalls and object_references:
+            is_changed = bool(manifest_paths) or changes.options.has_changes
+            object_references, reports = _sort_out(cluster, object_references, namespace, is_changed=is_changed)
+        requests = _pod_requests(cluster, changes, manifest_paths, object_references, namespace, observer)
+        return SelectedPods(requests, evicted=reports)
     cluster = changes.apply_to(cluster)
     namespace = explicit_namespace(namespace)
     stuck = _stuck_workloads(cluster, namespace) if with_shortfalls else None
@@ -192,19 +197,39 @@ def select_after_changes(
         return selection
     if Pod in cluster.absent or Node in cluster.absent:  # plain files do not say that they are only a part
         cluster.require_nodes()
-    hint = _other_namespaces_hint(cluster, namespace)
+    from kschedctl.whatif.down_nodes import down_nodes_text  # only an empty list needs it
+
+    hint = f"{down_nodes_text(cluster.records, namespace)} {_other_namespaces_hint(cluster, namespace)}".strip()
     return replace(selection, hint=hint, caveats=[*caveats_if_none(cluster, namespace), *selection.caveats])
 
 
-def _evicted_reports(cluster: Cluster, references: Sequence[str], namespace: str | None) -> dict[str, Explanation]:
-    """Explain those of the named pods that were evicted."""
-    if not references:
-        return {}
+def _sort_out(
+    cluster: Cluster, references: Sequence[str], namespace: str | None, *, is_changed: bool
+) -> tuple[list[str], list[Explanation]]:
+    """Return the pods and workloads to evaluate, and the reports on those that have no pod to schedule."""
+    from kschedctl.operations.idle_objects import explain_idle  # a manifest needs neither
+    from kschedctl.whatif.evaluation.concerned_workloads import concerned_workloads
+
+    remaining = []
+    reports = []
+    for text in references:
+        for reference in concerned_workloads(cluster.records, text, namespace) or [text]:
+            report = _evicted_report(cluster, reference, namespace)
+            if report is None and not is_changed:  # a change may give it a pod
+                report = explain_idle(cluster, reference, namespace)
+            if report is not None:
+                reports.append(report)
+            elif reference == text or reference not in remaining:
+                remaining.append(reference)
+    return remaining, reports
+
+
+def _evicted_report(cluster: Cluster, reference: str, namespace: str | None) -> Explanation | None:
     if not cluster.input.cached(may_have_evictions):
-        return {}
+        return None
     from kschedctl.operations.evicted_pods import explain_evicted  # few inputs have an eviction
 
-    return {text: report for text in references if (report := explain_evicted(cluster, text, namespace))}
+    return explain_evicted(cluster, reference, namespace)
 
 
 def _eviction_note(stuck: StuckWorkloads) -> Caveat | None:
@@ -342,6 +367,28 @@ def _select_by_label(cluster: Cluster, selector: str, manifest_options: Manifest
     if namespace is None:
         raise UsageError(f"no pods match {selector!r}")
     raise UsageError(f"no pods match {selector!r} in namespace {namespace}", hint="Use -A to search all namespaces.")
+
+
+def _selection_by_state(cluster: Cluster, selector: str, options: ManifestOptions) -> SelectedPods:
+    """Select as `_select_by_label` does, without hiding an unready pod. If all pods have finished, select those."""
+    from kschedctl.whatif.changes.targets import parse_selector
+
+    label_selector = Selector(parse_selector(selector))
+    pods = [
+        pod
+        for pod in cluster.records.store.all(Pod)
+        if options.all_namespaces or options.namespace in (None, pod.namespace)
+        if label_selector.matches(pod.metadata.labels)
+    ]
+    if pods and all(pod.is_terminal for pod in pods):
+        references = [f"{pod.namespace}/pod/{pod.name}" for pod in pods]
+        return SelectedPods([], evicted=_sort_out(cluster, references, None, is_changed=False)[1])
+    selection = _selection_for_pods(cluster, _select_by_label(cluster, selector, options))
+    selected = {request.pod.full_name for request in selection.requests}
+    unready = (pod for pod in pods if pod.status.phase == "Running" and not (is_ready(pod) or pod.is_terminating))
+    hidden = (cluster.session.find(pod.namespace, pod.name) for pod in unready if pod.full_name not in selected)
+    requests = [PodEvaluationRequest(cluster, record, cluster.place) for record in hidden if record]
+    return SelectedPods([*selection.requests, *requests]) if requests else selection
 
 
 def _selection_for_pods(cluster: Cluster, pods: Sequence[PodRecord]) -> SelectedPods:

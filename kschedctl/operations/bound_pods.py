@@ -154,7 +154,7 @@ def _not_started(pod: Pod, shortfall: Shortfall | None, start_rule: StartRule, r
         replaces_pvc_user=conflict is not None and are_revisions(conflict.pod, conflict.holder),
         unbound_pvc=start_rule.unbound_claim(pod) or None,
         starting=has_age and shortfall is None,
-        wording=down_node_wording(pod) if is_node_down else wording,
+        wording=down_node_wording(records, pod, node) if node and is_node_down else wording,
     )
 
 

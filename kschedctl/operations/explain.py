@@ -14,7 +14,7 @@ Each result is a `kschedctl.reports.explain.model.Explanation`, the model that `
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, BinaryIO
@@ -44,6 +44,7 @@ from kschedctl.reports.explain.build import (
     ReportHeader,
     explanation_and_symptom,
     invalid_pod_explanation,
+    unevaluated_explanation,
 )
 from kschedctl.reports.explain.model import Explanation, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started
@@ -55,6 +56,7 @@ from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
+from kschedctl.workloads.controllers import is_static_pod
 
 if TYPE_CHECKING:
     from kschedctl.operations.scale_up import PodScaleUp
@@ -151,11 +153,61 @@ def explain_request(
     Raises:
         UsageError: A requested node was not found.
     """
+    evaluate = partial(
+        _evaluate,
+        evaluation_request,
+        fix_costs=fix_costs,
+        detail_nodes=detail_nodes,
+        with_node_capacities=with_node_capacities,
+        observer=observer,
+    )
     pod = evaluation_request.pod
-    if detail_nodes is None and isinstance(pod, PodRecord) and is_not_started(pod.pod):
-        from kschedctl.operations.bound_pods import explain_bound  # slow to import
+    # A question about particular nodes is about where the pod could go.
+    if detail_nodes is None and isinstance(pod, PodRecord) and (pod.pod.node_name or pod.pod.is_terminating):
+        return _explain_bound_pod(evaluation_request, pod, evaluate, search_limits)
+    return evaluate(search_limits)
 
-        return explain_bound(evaluation_request.cluster, [pod])[0]
+
+def _explain_bound_pod(
+    request: PodEvaluationRequest,
+    record: PodRecord,
+    evaluate: Callable[[SearchLimits | None], Explanation],
+    search_limits: SearchLimits | None,
+) -> Explanation:
+    """Report the state of a bound or terminating pod, and then where it would go if it were recreated."""
+    from kschedctl.operations.bound_pods import StartFixes, explain_bound  # a new pod needs none of these
+    from kschedctl.operations.present.own_state import with_pod_state
+    from kschedctl.whatif.stuck_bound_pods import named_pod_shortfall
+
+    cluster = request.cluster
+    if is_not_started(record.pod):
+        return explain_bound(cluster, [record])[0]
+    if (pod := cluster.records.store.find(Pod, record.name, record.namespace)) is None:
+        return evaluate(search_limits)
+    shortfall = named_pod_shortfall(cluster.records, cluster.session, pod)
+    if is_static_pod(pod) and not pod.is_terminating:
+        header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+        summary = request.pod_summary(priority=record.priority, running_on=pod.spec.node_name)
+        report = replace(unevaluated_explanation("Scheduled", header, summary), selected_node=pod.spec.node_name)
+        report = _with_other_pods(report, request, with_fixes=False)
+    else:
+        report = evaluate(None if shortfall else search_limits)  # a fix for a new pod does not repair this one
+    if shortfall and search_limits:
+        report = replace(report, fixes=StartFixes(cluster).of(shortfall.workload, shortfall.reason))
+    return with_pod_state(report, cluster, pod, shortfall)
+
+
+def _evaluate(
+    evaluation_request: PodEvaluationRequest,
+    search_limits: SearchLimits | None,
+    *,
+    fix_costs: Mapping[str, float],
+    detail_nodes: NodeDetailSelection | None,
+    with_node_capacities: bool,
+    observer: Observer,
+) -> Explanation:
+    """Schedule a pod, and search for fixes if that fails."""
+    pod = evaluation_request.pod
     if detail_nodes is not None:
         evaluation_request.cluster.require_node_access()
     kueue = evaluation_request.kueue_decision()

@@ -17,9 +17,11 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.node_selection import select_nodes
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.drain import DrainQuestion, drain
-from kschedctl.reports.node.build import node_explanation
+from kschedctl.reports.node.build import listed_nodes, node_explanation
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.node.subject import keeping_settings
+from kschedctl.reports.node_overview.model import NodeOverview
+from kschedctl.whatif.stuck_bound_pods import named_pod_shortfall
 
 
 def explain_node(cluster: Cluster, name: str) -> NodeExplanation:
@@ -41,6 +43,23 @@ def explain_node(cluster: Cluster, name: str) -> NodeExplanation:
     return replace(report, fixes=[outlook.fix for outlook in report.drain.scale_down if outlook.fix])
 
 
+def list_nodes(cluster: Cluster) -> NodeOverview:
+    """List the state and the capacity of every node. No drain is simulated.
+
+    Raises:
+        InputError: The input has no Nodes.
+    """
+    cluster.require_nodes()
+    nodes = listed_nodes(cluster.session.cluster, cluster.records)
+    return NodeOverview(scheduler=cluster.scheduler_summary(None), cluster=cluster.summary, nodes=nodes)
+
+
 def _explain(cluster: Cluster, node: Node) -> NodeExplanation:
     drain_report = drain(cluster, DrainQuestion(nodes=[node.name]))
-    return node_explanation(node, cluster.session.cluster, cluster.records, cluster.summary, drain_report)
+    report = node_explanation(node, cluster.session.cluster, cluster.records, cluster.summary, drain_report)
+    stuck_pods = {
+        pod.full_name: shortfall.reason.wording.reason
+        for pod in cluster.records.store.pods_on([node.name])
+        if (shortfall := named_pod_shortfall(cluster.records, cluster.session, pod)) and shortfall.reason.wording
+    }
+    return replace(report, stuck_pods=stuck_pods)

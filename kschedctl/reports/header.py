@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from kschedctl.reports.drain.model import Drain
     from kschedctl.reports.explain.model import Explanation
     from kschedctl.reports.node.model import NodeExplanation
+    from kschedctl.reports.node_overview.model import NodeOverview
     from kschedctl.reports.overview.model import CapacityOverview
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.reports.preempt.model import Preemption
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
         Check
         | Explanation
         | NodeExplanation
+        | NodeOverview
         | Preemption
         | Simulation
         | Drain

@@ -5,9 +5,12 @@ from __future__ import annotations
 from shlex import join
 from typing import Final
 
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
-from kschedctl.simulation.records import Record
+from kschedctl.simulation.records import Record, Records
+from kschedctl.sources.evidence import bounded
+from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 
 _JOB_FAILURES: Final = {
     "BackoffLimitExceeded": "its pods failed more often than its backoffLimit allows",
@@ -16,14 +19,33 @@ _JOB_FAILURES: Final = {
 }
 
 
-def down_node_wording(pod: Pod) -> Wording:
+def down_node_wording(records: Records, pod: Pod, node: Node) -> Wording:
     """Word a pod whose node is not ready."""
-    node = pod.spec.node_name
+    commands = (describe_command("Node", "", node.name),)
+    if outage := shared_outage(records, node.name):
+        return Wording(
+            outage,
+            (f"Pod {pod.name} is on {node.name}, which is one of them.", *ready_quotation(records, node)),
+            "Restore those nodes, starting with what they share, such as their network",
+            commands,
+        )
     return Wording(
-        f"its node {node} is not ready",
-        (f"Pod {pod.name} is bound to that node.",),
-        f"Restore node {node}. If it is permanently lost, delete the Node so that its pods are replaced",
-        (describe_command("Node", "", node),),
+        f"its node {node.name} is not ready",
+        (f"Pod {pod.name} is bound to that node.", *ready_quotation(records, node)),
+        f"Restore node {node.name}. If it is permanently lost, delete the Node so that its pods are replaced",
+        commands,
+    )
+
+
+def failed_pod_wording(pod: Pod, container_exit: Record | None) -> Wording:
+    """Word a Failed pod. Its own reason, such as DeadlineExceeded, says why its containers were stopped."""
+    reason = pod.status.reason or (container_exit.reason if container_exit else "")
+    message = bounded(pod.status.message) or (container_exit.message if container_exit else "")
+    return Wording(
+        f"its status says {reason}" if reason else "the input does not say why",
+        quotation("It adds", message),
+        "Read its status, Events and logs",
+        (describe_command("Pod", pod.namespace, pod.name),),
     )
 
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
@@ -14,10 +15,13 @@ from kschedctl.simulation.records import (
     STARTING_REASONS,
     Records,
 )
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 from kschedctl.whatif.missing_pods import Shortfall, desired_count, missing_count
 from kschedctl.whatif.shortfall_wording import (
     down_node_wording,
+    failed_pod_wording,
     terminating_wording,
 )
 from kschedctl.whatif.stuck_revisions import stuck_revision
@@ -29,45 +33,41 @@ from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 from kschedctl.workloads.workload import key_of
 
 
+def named_pod_shortfall(records: Records, session: Session, pod: Pod) -> Shortfall | None:
+    """Return why a bound or finished pod is of no use, even if its workload does not miss it."""
+    workload = _workload_of(records, pod)
+    if pod.status.phase == "Succeeded" or not (pod.spec.node_name or pod.is_terminal):
+        return None
+    if pod.is_terminal:
+        record = records.start_failure(pod)
+        wording = failed_pod_wording(pod, record)
+        reason = BlockReason(Stage.START, "pod-failed", None, wording.reason, wording=wording)
+        return Shortfall(workload, reason, 1, (pod,), record)
+    if not is_ready(pod) and (shortfall := bound_pod_shortfall(records, StartRule(session, records), pod)):
+        return shortfall
+    if (node := _down_node(records, pod)) is None:
+        return None
+    reason = _terminating_reason(records, pod, node) if pod.is_terminating else _down_node_reason(records, pod, node)
+    return Shortfall(workload, reason, 1, (pod,))
+
+
 def bound_pod_shortfall(records: Records, start_rule: StartRule, pod: Pod) -> Shortfall | None:
     """Return why a bound pod that is not ready stays so, or None if it may only need more time."""
-    # A mirror pod is owned by its Node, which is no workload.
-    workload = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
-    node_key = WorkloadKey("Node", "", pod.spec.node_name)
-    node = records.store.find(Node, node_key.name)
-    is_node_down = node is not None and node.is_down
+    workload = _workload_of(records, pod)
+    down_node = _down_node(records, pod)
     if pod.is_terminating:
         # Only its kubelet can confirm that a pod has ended.
         is_overdue = records.is_older(TERMINATION_GRACE, pod.metadata.deletion_timestamp)
+        node = records.store.find(Node, pod.spec.node_name)
         if not ((is_overdue or (node and is_unreachable(node))) and _blocks_replacement(records, pod)):
             return None
-        cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
-        text = f"the old pod is stuck terminating; {cause}"
-        wording = terminating_wording(pod, is_node_down=is_node_down)
-        reason = BlockReason(
-            Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=wording.advice, wording=wording
-        )
-        return Shortfall(workload, reason, 1, (pod,))
+        return Shortfall(workload, _terminating_reason(records, pod, down_node), 1, (pod,))
     record = records.start_failure(pod)
-    if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
-        # Nodes that join or leave have such DaemonSet pods, and no other node needs them.
-        reason = BlockReason(
-            Stage.START,
-            "node-not-ready",
-            node_key,
-            f"node {node_key.name} is not ready",
-            wording=down_node_wording(pod),
-        )
-        if node is not None and (taint := _taint_tolerated_forever(pod, node)):
-            text = f"{reason.text}, and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
-            wording = replace(
-                down_node_wording(pod),
-                reason=f"node {node_key.name} is not ready, and its pod there is never evicted or replaced",
-                evidence=(f"Pod {pod.name} tolerates {taint} forever.",),
-            )
-            reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text, wording=wording)
-        return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
-    if not is_node_down and (outdated := stuck_revision(records, pod, record)):
+    if down_node and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
+        if is_daemon_set_pod(pod):  # Nodes that join or leave have such pods, and no other node needs them.
+            return None
+        return Shortfall(workload, _down_node_reason(records, pod, down_node), 1, (pod,))
+    if not down_node and (outdated := stuck_revision(records, pod, record)):
         return Shortfall(workload, outdated, 1, (pod,), record)
     if (obstacle := start_rule.obstacle(pod)) is None:
         return None
@@ -78,12 +78,53 @@ def bound_pod_shortfall(records: Records, start_rule: StartRule, pod: Pod) -> Sh
     return Shortfall(workload, reason, 1, (pod,), obstacle.record)
 
 
+def _workload_of(records: Records, pod: Pod) -> WorkloadKey:
+    # A mirror pod is owned by its Node, which is no workload.
+    return key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
+
+
+def _down_node(records: Records, pod: Pod) -> Node | None:
+    node = records.store.find(Node, pod.spec.node_name)
+    return node if node is not None and node.is_down else None
+
+
+def _node_evidence(records: Records, node: Node) -> tuple[str, ...]:
+    outage = shared_outage(records, node.name)
+    return (*([as_sentence(outage)] if outage else []), *ready_quotation(records, node))
+
+
+def _terminating_reason(records: Records, pod: Pod, down_node: Node | None) -> BlockReason:
+    cause = f"node {down_node.name} is not ready" if down_node else "check its finalizers"
+    text = f"the old pod is stuck terminating; {cause}"
+    wording = terminating_wording(pod, is_node_down=down_node is not None)
+    if down_node:
+        wording = replace(wording, evidence=(*wording.evidence, *_node_evidence(records, down_node)))
+    return BlockReason(
+        Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=wording.advice, wording=wording
+    )
+
+
+def _down_node_reason(records: Records, pod: Pod, node: Node) -> BlockReason:
+    node_key = WorkloadKey("Node", "", node.name)
+    text = f"node {node.name} is not ready"
+    wording = down_node_wording(records, pod, node)
+    if not (taint := _taint_tolerated_forever(pod, node)):
+        return BlockReason(Stage.START, "node-not-ready", node_key, text, wording=wording)
+    wording = replace(
+        wording,
+        reason=f"{text}, and its pod there is never evicted or replaced",
+        evidence=(f"Pod {pod.name} tolerates {taint} forever.", *_node_evidence(records, node)),
+    )
+    text += f", and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
+    return BlockReason(Stage.START, BlockCode.NEVER_EVICTED, node_key, text, wording=wording)
+
+
 def _taint_tolerated_forever(pod: Pod, node: Node) -> str:
     """Name a failed node's NoExecute taint if none of them ever evicts a pod that a controller would replace."""
     taints = [taint for taint in node.spec.taints if taint.effect == "NoExecute"]
     stays = (
         pod.metadata.controller
-        and not is_static_pod(pod)
+        and not (is_static_pod(pod) or is_daemon_set_pod(pod))
         and all(tolerates_forever(pod.spec, taint) for taint in taints)
     )
     return f"{taints[0].key}:NoExecute" if taints and stays else ""

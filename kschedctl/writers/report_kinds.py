@@ -56,6 +56,7 @@ REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(
         "Explanation": _standard_kind("explain", "Explanation"),
         "ExplanationVersions": _standard_kind("versions", "ExplanationVersions"),
         "NodeExplanation": _standard_kind("node", "NodeExplanation"),
+        "NodeOverview": _standard_kind("node_overview", "NodeOverview"),
         "Preemption": _standard_kind("preempt", "Preemption"),
         "Simulation": _standard_kind("simulate", "Simulation"),
         "SimulationVersions": _standard_kind("versions", "SimulationVersions"),

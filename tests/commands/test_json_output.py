@@ -67,6 +67,7 @@ RUNS = {
         "--since",
         "fixtures/shop/prod.yaml",
     ),
+    "explain nodes": ("NodeOverview", "explain", "nodes", "-c", "fixtures/shop/prod.yaml"),
     "explain node": ("NodeExplanation", "explain", "node/worker-3", "-c", "fixtures/shop/prod.yaml"),
     "plan --shrink": ("Consolidation", "plan", "--shrink", "-c", "fixtures/plan-shrink/cluster.yaml"),
     "sweep": ("SweepReport", "sweep", "fixtures/sweep/sweep.yaml"),

@@ -18,6 +18,7 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import ZONE
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.pod_selection import PodEvaluationRequest
+from kschedctl.operations.present.own_state import with_job_state
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
@@ -41,6 +42,8 @@ _HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATT
 def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
     """Complete the report on a running pod, or on one more pod of a workload of the cluster."""
     cluster = request.loaded_cluster
+    if request.workload is not None and request.workload.kind == "Job":
+        report = with_job_state(report, cluster)
     if Pod in cluster.absent:
         return report
     key = workload_of_pod(report.pod)

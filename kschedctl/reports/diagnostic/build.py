@@ -116,7 +116,7 @@ def _withheld(
     flags = allow_flags(doubt for doubt in doubts if not is_mistake(doubt))
     return headline, replace(
         diagnostic,
-        warnings=[f'Otherwise, the answer is "{subject.result}".'],
+        warnings=[f"{subject.result}." if subject.is_observed else f'Otherwise, the answer is "{subject.result}".'],
         acceptance=flags and f"To accept the risk, add {flags}",
     )
 
@@ -125,7 +125,7 @@ def _yes(
     subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
     """Give the result, with the first doubt, or else with a note that it would mislead without."""
-    minor_doubts = [doubt for doubt in doubts if doubt.code in subject.minor_doubts]
+    minor_doubts = [doubt for doubt in doubts if subject.is_observed or doubt.code in subject.minor_doubts]
     doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
     is_qualified = subject.is_qualified or bool(minor_doubts)
     main_caveat = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)

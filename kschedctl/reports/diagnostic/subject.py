@@ -11,6 +11,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
 from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.sources.completeness import PARTIAL_INPUT
 
 VERSION_DOUBTS: Final = ("unknown-version", "version-assumed")
 """Minor doubts for a result that is mostly a sum of requests."""
@@ -46,6 +47,12 @@ def predicted_state(entry: Blocked) -> str:
     return f"{name} {_PREDICATES[entry.stage]}"
 
 
+def counts_all_pods(cluster: ClusterSummary) -> bool:
+    """Return whether a sum over pods is a fact: no change is simulated, and nothing suggests that pods are missing."""
+    doubts = {caveat.code for caveat in cluster.caveats if caveat.is_open}
+    return not cluster.changes and doubts.isdisjoint((*PARTIAL_INPUT, "no-pods"))
+
+
 class ScreenSubject(Struct, frozen=True, kw_only=True):
     """A command's question and result in its own words. None of the clauses has a full stop.
 
@@ -62,6 +69,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
             verdict does not count them.
         autoscale_hint: The sentence that points to --autoscale, unless the next step does.
         is_qualified: Whether a yes gets `!` in place of a check mark.
+        is_observed: Whether `result` only states what the input has, so that all doubts are listed below it.
         minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
         allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
@@ -79,6 +87,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     uncounted_nodes: str = ""
     autoscale_hint: str = ""
     is_qualified: bool = False
+    is_observed: bool = False
     minor_doubts: Sequence[str] = ()
     allows_for_missing_pods: bool = False
     steps: Sequence[NextStep] = ()

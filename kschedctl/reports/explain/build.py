@@ -21,6 +21,7 @@ from kschedctl.reports.explain.model import (
     Explanation,
     FaultReport,
     NotStarted,
+    OutcomeName,
     ScoreGap,
     ShortfallReport,
     Ties,
@@ -154,7 +155,7 @@ def invalid_pod_explanation(
 ) -> Explanation:
     """Build the report for a pod that the API server would reject."""
     validation_errors = [str(problem) for problem in admission_rejection.errors]
-    report = _explanation_without_nodes(Outcome.INVALID, header, pod)
+    report = unevaluated_explanation("Invalid", header, pod)
     return replace(
         report, message=admission_rejection.explained, problems=validation_errors, advice=admission_rejection.hint
     )
@@ -163,7 +164,7 @@ def invalid_pod_explanation(
 def bound_explanation(not_started_state: NotStarted, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a pod that is bound but has not started."""
     return replace(
-        _explanation_without_nodes(Outcome.SCHEDULED, header, pod),
+        unevaluated_explanation("Scheduled", header, pod),
         selected_node=not_started_state.node,
         not_started=not_started_state,
     )
@@ -171,14 +172,14 @@ def bound_explanation(not_started_state: NotStarted, header: ReportHeader, pod: 
 
 def recorded_explanation(message: str, scheduler_name: str, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a pending pod from the message that its scheduler recorded."""
-    report = _explanation_without_nodes(Outcome.UNSCHEDULABLE, header, pod)
+    report = unevaluated_explanation("Unschedulable", header, pod)
     return replace(report, event=failure_event(message, scheduler_name), from_record=True)
 
 
 def shortfall_explanation(shortfall: ShortfallReport, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for pods that a workload lacks. They are bound if `pod` has a node."""
     return replace(
-        _explanation_without_nodes(Outcome.SCHEDULED if pod.running_on else Outcome.NOT_CREATED, header, pod),
+        unevaluated_explanation("Scheduled" if pod.running_on else "NotCreated", header, pod),
         message=shortfall.blocked_by.message,
         selected_node=pod.running_on,
         blocked_by=None if pod.running_on else shortfall.blocked_by,
@@ -188,16 +189,17 @@ def shortfall_explanation(shortfall: ShortfallReport, header: ReportHeader, pod:
 
 def eviction_explanation(eviction: PastEvictionReport, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a pod that no longer runs."""
-    report = _explanation_without_nodes(Outcome.TERMINATING, header, pod)
-    return replace(report, outcome="Evicted", message=eviction.message, eviction=eviction)
+    report = unevaluated_explanation("Evicted", header, pod)
+    return replace(report, message=eviction.message, eviction=eviction)
 
 
-def _explanation_without_nodes(outcome: Outcome, header: ReportHeader, pod: PodSummary) -> Explanation:
+def unevaluated_explanation(outcome: OutcomeName, header: ReportHeader, pod: PodSummary) -> Explanation:
+    """Build a report for which no node is evaluated."""
     return Explanation(
         scheduler=header.scheduler,
         cluster=header.cluster,
         pod=pod,
-        outcome=outcome.value,
+        outcome=outcome,
         message="",
         problems=[],
         selected_node=None,

@@ -22,7 +22,7 @@ from kschedctl.reports.explain.preemption_model import PreemptionFailure as Pree
 from kschedctl.reports.explain.preemption_model import PreemptionReport as PreemptionReport
 from kschedctl.reports.explain.preemption_model import SparedPod as SparedPod
 from kschedctl.reports.explain.preemption_model import Victim as Victim
-from kschedctl.reports.explain.present_model import PastEvictionReport, ReplicaFit, RunningPods
+from kschedctl.reports.explain.present_model import OwnState, PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
@@ -43,7 +43,16 @@ from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.workloads import WorkloadKey
 
 OutcomeName = Literal[
-    "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated", "Evicted"
+    "Scheduled",
+    "Unschedulable",
+    "Gated",
+    "Error",
+    "Invalid",
+    "NoProfile",
+    "Terminating",
+    "NotCreated",
+    "Evicted",
+    "Finished",
 ]
 
 
@@ -384,6 +393,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     running: Annotated[RunningPods | None, doc("For a running pod or a workload: where its pods are now.")] = None
     replicas: Annotated[ReplicaFit | None, doc("For a manifest whose first pod fits: how many do.")] = None
     eviction: Annotated[PastEvictionReport | None, doc("For outcome Evicted: what happened to the pod.")] = None
+    state: Annotated[OwnState | None, doc("Set if the named pod or workload does not simply run.")] = None
     recent_evictions: Annotated[str, doc("If no pod was named: the latest eviction, in words. May be empty.")] = ""
 
     @property
@@ -412,6 +422,19 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         return not self.cluster.nodes and self.verdict == "unknown" and self.simulated_answer() == "undecided"
 
     @property
+    def has_only_state(self) -> bool:
+        """Whether the named object has no pod for kube-scheduler, so that its state is the whole answer."""
+        if self.state is None:
+            return False
+        is_static = self.scheduled and not self.feasible
+        return is_static or self.outcome == "Finished" or self.state.name == "no-nodes"
+
+    @property
+    def own_failure(self) -> BlockedBy | None:
+        """Why the named pod is stuck or has failed, whatever would happen to a new one."""
+        return self.state.blocked_by if self.state else None
+
+    @property
     def scheduled(self) -> bool:
         """Whether the pod is scheduled."""
         return self.outcome == "Scheduled"
@@ -432,7 +455,9 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
             return "yes" if self.eviction.recovered else "no"
         if self.shortfall is not None:
             return "no" if self.shortfall.certain else "yes"
-        return pod_answer(self.outcome, self.cluster)
+        if self.own_failure is not None:
+            return "no"
+        return "yes" if self.has_only_state else pod_answer(self.outcome, self.cluster)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
@@ -442,6 +467,11 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
             workload = self.shortfall.workload
             key = WorkloadKey(workload.kind, workload.namespace or "", workload.name)
             return [self.shortfall.blocked_by.failure([str(key)])]
+        if self.own_failure is not None:
+            key = workload_of_pod(self.pod)
+            if key.kind == "Node":  # it owns its static pods, but is no workload
+                key = WorkloadKey("Pod", self.pod.namespace, self.pod.name)
+            return [self.own_failure.failure([str(key)])]
         return [
             pod_failure(
                 self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by

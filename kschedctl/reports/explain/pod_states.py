@@ -101,10 +101,14 @@ def ready_text(status: WorkloadProgress) -> str:
     return f"{short_name(status.workload)} has {_ready_count(status)} ready"
 
 
+def new_pod_predicate(entry: Blocked) -> str:
+    """Say what would happen to a new pod of a blocked workload."""
+    predicates = {"schedule": "would not fit", "create": "would be rejected", "hold": "would wait"}
+    return predicates.get(entry.stage or "", "would not start")
+
+
 def _additional_pod_state(status: WorkloadProgress, entry: Blocked) -> str:
-    predicate = {"schedule": "would not fit", "create": "would be rejected", "hold": "would wait"}.get(
-        entry.stage or "", "would not start"
-    )
+    predicate = new_pod_predicate(entry)
     if present := ready_text(status):
         link = "and a new one" if status.ready < (status.desired or 0) else "but one more"
         return f"{present}, {link} {predicate}"

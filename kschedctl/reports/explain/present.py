@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.diagnostic.subject import ScreenSubject, short_name
+from kschedctl.reports.diagnostic.subject import ScreenSubject, counts_all_pods, short_name
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
-from kschedctl.reports.explain.present_model import PastEvictionReport, ReplicaFit, RunningPods, UnevenPods
+from kschedctl.reports.explain.present_model import OwnState, PastEvictionReport, ReplicaFit, RunningPods, UnevenPods
 from kschedctl.reports.explain.sentences import selection_text, victims_phrase
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
@@ -27,17 +27,31 @@ _MAX_PLACES_WIDTH: Final = 60
 
 
 def present_subject(subject: ScreenSubject, report: Explanation) -> ScreenSubject:
-    """Reword the subject of a report that has `eviction`, `replicas` or `running`."""
+    """Reword the subject of a report that has `eviction`, `replicas`, `state` or `running`."""
     if report.eviction is not None:
         return _eviction_subject(report, report.eviction)
     if report.replicas is not None:
         return _with_all_replicas(subject, report, report.replicas)
+    if report.state is not None:
+        return _with_own_state(subject, report, report.state)
     assert report.running is not None
     if report.lacks_nodes:
         return _without_nodes(subject, report, report.running)
     if report.pod.workload is None:
         return _with_running_pod(subject, report, report.running)
     return _with_running_workload(subject, report, report.running)
+
+
+def _with_own_state(subject: ScreenSubject, report: Explanation, state: OwnState) -> ScreenSubject:
+    """Lead with a state that is no failure."""
+    has_outlook = report.feasible and not state.is_settled
+    return ScreenSubject(
+        result=state.text,
+        question=subject.question,
+        evidence=[f"If it were recreated, it would go to {report.selected_node}."] if has_outlook else [],
+        is_qualified=not state.is_settled,
+        is_observed=not report.cluster.changes,
+    )
 
 
 def _without_nodes(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
@@ -68,6 +82,7 @@ def _eviction_subject(report: Explanation, eviction: PastEvictionReport) -> Scre
         warnings=words.evidence,
         steps=[step] if step else [],
         is_qualified=True,
+        is_observed=True,
     )
 
 
@@ -116,7 +131,7 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     if running.workload.kind == "Node":
         return replace(subject, result=f"{state} as a static pod, which kube-scheduler does not place", evidence=[])
     if running.workload.kind == "DaemonSet":
-        return replace(subject, result=f"{state}, and its DaemonSet could recreate it there", evidence=[])
+        return _with_outlook(replace(subject, evidence=[]), report, state, "its DaemonSet could recreate it there")
     if report.ties is not None and pod.running_on in report.ties.nodes:
         outcome = "could return there"
     elif report.selected_node == pod.running_on:
@@ -129,11 +144,18 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     if pod.owner is None:
         evidence.append("It has no controller, so nothing recreates it after an eviction.")
     event = "recreated" if pod.owner is None or pod.name in running.terminating else "evicted"
-    subject = replace(subject, result=f"{state}, and {outcome} if it were {event}", evidence=evidence)
+    subject = _with_outlook(replace(subject, evidence=evidence), report, state, f"it {outcome} if it were {event}")
     if (uneven := running.uneven) is not None:
         warning = f"{running_state(running)}, but {uneven.wording.reason}."
         subject = replace(subject, warnings=[*subject.warnings, warning], steps=_spreading_steps(uneven))
     return with_new_nodes_subject(subject, report.cluster)
+
+
+def _with_outlook(subject: ScreenSubject, report: Explanation, state: str, outlook: str) -> ScreenSubject:
+    """Join a pod's state and a prediction. A prediction that is in doubt moves below the headline."""
+    if report.verdict == "yes" or report.cluster.changes:
+        return replace(subject, result=f"{state}, and {outlook.removeprefix('it ')}")
+    return replace(subject, result=state, evidence=[as_sentence(outlook), *subject.evidence], is_observed=True)
 
 
 def _own_node_text(report: Explanation) -> str:
@@ -166,6 +188,13 @@ def running_state(running: RunningPods, *, is_simulated: bool = False) -> str:
     return f"{running.workload.kind} {name} {has} {count}"
 
 
+def is_count_observed(report: Explanation) -> bool:
+    """Return whether a workload's ready pods are a fact. They are in a partial input too, if it has all of them."""
+    running = report.running
+    has_all_pods = running is not None and running.ready == running.desired and not report.cluster.changes
+    return has_all_pods or counts_all_pods(report.cluster)
+
+
 def _with_running_workload(subject: ScreenSubject, report: Explanation, running: RunningPods) -> ScreenSubject:
     """Lead with a workload's ready pods and where they run. One more pod comes after those."""
     is_simulated = bool(report.cluster.changes)
@@ -173,7 +202,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
     uneven = running.uneven
     next_pod = _next_pod_text(report, running)
     # The other warnings are about the victims of a pod that nobody has asked for.
-    subject = replace(subject, warnings=list(_unready_sentences(running)))
+    subject = replace(subject, warnings=list(_unready_sentences(running)), is_observed=is_count_observed(report))
     if uneven is not None and uneven.needs_attention:
         return replace(
             subject,
@@ -187,11 +216,12 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
     if uneven is not None:
         evidence = [as_sentence(uneven.wording.reason), *uneven.wording.evidence]
     if report.verdict == "no":
-        return replace(subject, result=f"{state}, but {next_pod}", evidence=evidence, is_qualified=True)
+        return replace(
+            subject, result=f"{state}, but {next_pod}", evidence=evidence, is_qualified=True, is_observed=False
+        )
     if running.workload.kind == "DaemonSet":
         evidence.append("Each of its nodes could take a new pod in place of the present one.")
     else:
-        subject = replace(subject, short_result=f"{state}, and {next_pod}")
         if list(running.nodes) == [report.selected_node] and uneven is None:
             next_pod = _next_pod_text(report, running, "the same node")
         evidence = [*evidence[:2], as_sentence(next_pod), *evidence[2:], *subject.evidence]

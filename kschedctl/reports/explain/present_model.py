@@ -6,11 +6,28 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.model import BlockedCause
 from kschedctl.reports.suggest.fixes import FixReport
 
 _FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]
 RestartProof = Literal["passes", "some-orders", "partial"]
+
+
+class OwnState(ReportObject, frozen=True, kw_only=True):
+    """The state of a named pod or workload that does not simply run."""
+
+    name: Annotated[
+        Literal["stuck", "failed", "unready", "terminating", "completed", "static", "no-nodes"],
+        doc("A stable identifier. A stuck pod crashes, is on a node that is down, or does not terminate."),
+    ]
+    text: Annotated[str, doc("The state in words.")]
+    blocked_by: Annotated[BlockedBy | None, doc("Why a pod is stuck or has failed. It makes the verdict no.")] = None
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether it needs no attention."""
+        return self.name in ("completed", "static")
 
 
 class UnevenPods(ReportObject, frozen=True, kw_only=True):

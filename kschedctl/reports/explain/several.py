@@ -72,6 +72,8 @@ def without_additional_replicas(reports: Sequence[Explanation]) -> list[Explanat
 
 
 def _total_text(reports: Sequence[Explanation]) -> str:
+    if any(report.state for report in reports):
+        return f"{sum(map(_passes_alone, reports)):,} of {len(reports):,} reports show no failure"
     scheduled = sum(report.pod.count for report in reports if report.scheduled and _passes_alone(report))
     text = schedulable_count_text(scheduled, sum(report.pod.count for report in reports))
     if preempting := sum(report.pod.count for report in reports if report.needs_preemption):
@@ -134,7 +136,7 @@ def summary_document(
             result=f"{len(reports):,} bound pods are {activity}", question="whether the pods will start"
         )
         tables = list[Block]()
-    elif all(report.running and leads_with_present(report) for report in reports) and reports[1:]:
+    elif all((report.running or report.state) and leads_with_present(report) for report in reports) and reports[1:]:
         from kschedctl.reports.explain.running_summary import running_summary
 
         subject, table = running_summary(reports)
@@ -174,7 +176,8 @@ def overview_documents(
 def _fits(report: Explanation) -> bool:
     if report.replicas is not None and report.replicas.finding:
         return False
-    return report.scheduled and report.verdict != "no" and not (report.not_started or report.shortfall)
+    has_state = report.not_started or report.shortfall or report.state
+    return report.scheduled and report.verdict != "no" and not has_state
 
 
 def _statuses(report: Explanation) -> Sequence[WorkloadProgress]:
@@ -201,14 +204,23 @@ def _worst_first(reports: Sequence[Explanation]) -> list[Explanation]:
     for entry in (entry for report in reports for entry in report.blocked_workloads[:1]):
         pods_by_cause[cause_key(entry)] += entry.pods or 1
 
-    def rank(report: Explanation) -> tuple[bool, bool, bool, int, bool]:
+    def rank(report: Explanation) -> tuple[int, ...]:
         entry = next(iter(report.blocked_workloads), None)
         is_starting = report.not_started is not None and report.not_started.starting
         pod_count = pods_by_cause[cause_key(entry)] if entry else 0
         is_healthy = report.running is not None and leads_with_present(report)
-        return report.verdict != "no" or is_healthy, is_starting, _fits(report), -pod_count, bool(entry and entry.root)
+        is_secondary = bool(entry and entry.root) or _is_minor_loss(report)
+        return report.verdict != "no" or is_healthy, is_starting, _fits(report), -pod_count, is_secondary
 
     return sorted(reports, key=rank)
+
+
+def _is_minor_loss(report: Explanation) -> bool:
+    """Return whether a node that is down takes only a single pod, or only some replicas, with it."""
+    shortfall = report.shortfall
+    if shortfall is None or shortfall.blocked_by.code != "node-not-ready":
+        return False
+    return shortfall.ready > 0 or not shortfall.desired
 
 
 def _fitting_subject(reports: Sequence[Explanation]) -> ScreenSubject:
@@ -244,9 +256,16 @@ def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator
     if fitting := [pod_title(report.pod) for report in unaffected if _fits(report) and report.running is None]:
         yield f"A node fits now for {format_names(fitting, 2)}."
     # A pass lists other evictions as notes, which a failure leaves out.
-    existing = [report for report in reports if report.running or (report.eviction and answer.simulated == "no")]
+    existing = [
+        report
+        for report in reports
+        if report.running or report.state or (report.eviction and answer.simulated == "no")
+    ]
     for report in list(filter(leads_with_present, existing))[:_MAX_OTHER_RESULTS]:
         yield f"{explain_subject(report).result}."
+    failing = [report.pod.full_name for report in reports if report.own_failure]
+    if failing and any((entry.pods or 0) > 1 for entry in answer.blocked):  # a cause names only its first pod
+        yield f"{format_names(failing, 2)} {'do' if failing[1:] else 'does'} not run either."
     waiting = [
         report.pod.full_name
         for report in reports

@@ -16,7 +16,13 @@ from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import not_started_subject
 from kschedctl.reports.explain.pod_group_sentences import group_headline
-from kschedctl.reports.explain.pod_states import pod_state, pod_title, ready_text, stuck_rollout_state
+from kschedctl.reports.explain.pod_states import (
+    new_pod_predicate,
+    pod_state,
+    pod_title,
+    ready_text,
+    stuck_rollout_state,
+)
 from kschedctl.reports.explain.shortfalls import shortfall_subject
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import Blocked
@@ -34,6 +40,8 @@ def explain_subject(report: Explanation) -> ScreenSubject:
     subject = _pod_subject(report)
     if report.recent_evictions:
         subject = replace(subject, warnings=[*subject.warnings, f"Earlier, {report.recent_evictions}."])
+    if report.own_failure:
+        return subject
     if not leads_with_present(report):
         if report.running is not None and any(entry.cause.names_workload for entry in report.blocked_workloads):
             # Such a cause is a whole headline, which leaves no room for the ready pods.
@@ -55,6 +63,8 @@ def leads_with_present(report: Explanation) -> bool:
     """Return whether a screen starts with the pods that exist or with all replicas, and not with the evaluated pod."""
     if report.eviction is not None or report.replicas is not None:
         return True
+    if report.state is not None:
+        return report.verdict != "no" and (report.scheduled or report.has_only_state or report.lacks_nodes)
     if report.running is None or report.not_started is not None:
         return False
     if report.lacks_nodes:
@@ -69,7 +79,7 @@ def leads_with_present(report: Explanation) -> bool:
 def without_stated_finding(answer: Answer, report: Explanation) -> Answer:
     """Leave out the finding that the subject of a report already states."""
     part = report.eviction or report.replicas or (report.running.uneven if report.running else None)
-    if part is None or not leads_with_present(report):
+    if part is None or report.state is not None or not leads_with_present(report):
         return answer
     stated = {caveat.message for caveat in report.cluster.caveats if caveat.code == part.finding}
     return replace(answer, caveats=[caveat for caveat in answer.caveats if caveat.message not in stated])
@@ -80,6 +90,10 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
         subject = shortfall_subject(report.shortfall)
     elif report.not_started is not None:
         subject = not_started_subject(report, report.not_started)
+    elif report.state is not None and (report.own_failure or report.has_only_state):
+        subject = ScreenSubject(
+            result=report.state.text, question="whether anything is stuck", state=partial(_state, report)
+        )
     else:
         subject = ScreenSubject(
             result=sentences.verdict(report),
@@ -113,7 +127,7 @@ def explain_answer(report: Explanation) -> Answer:
         if report.lacks_nodes:  # the subject says what is unknown, and why
             return replace(answer, simulated="yes", caveats=())
         return _answer_for_running_pods(answer)
-    if answer.simulated != "no":
+    if answer.simulated != "no" or report.own_failure:
         return answer
     from kschedctl.reports.explain.stored import worded_entries  # only a failure needs it
 
@@ -159,6 +173,11 @@ def _searched_fixes(report: Explanation) -> list[FixReport]:
 
 
 def _state(report: Explanation, entry: Blocked) -> str:
+    if (state := report.state) is not None:
+        if state.blocked_by is None:
+            return f"{state.text}, and a new pod {new_pod_predicate(entry)}"
+        is_own = entry.cause == report.blocked_workloads[0].cause
+        return state.text if is_own else f"a new pod in its place {new_pod_predicate(entry)}"
     if entry.stage == "schedule" and report.preemption is not None and report.needs_preemption:
         # The diagnostic names the pods of other workloads itself.
         pod = replace(report.pod, equal_pods=[]) if report.pod.statuses[1:] else report.pod

@@ -16,12 +16,13 @@ from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.free_capacity.build import current_node_capacities
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, failure
-from kschedctl.reports.node.model import NodeExplanation, NodeStateName, WorkloadOnNode
+from kschedctl.reports.node.model import ListedNode, NodeExplanation, NodeStateName, WorkloadOnNode
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.records import Records
+from kschedctl.whatif.down_nodes import shared_outage
 
 
 def node_explanation(
@@ -29,21 +30,16 @@ def node_explanation(
 ) -> NodeExplanation:
     """Build the report. What the drain finds affects the verdict only if the node's pods are meant to leave."""
     capacity = next(capacity for capacity in current_node_capacities(cluster) if capacity.name == node.name)
-    fault = node_fault(node, records)
-    exhausted = [resource for resource in capacity.allocatable if capacity.free(resource) == 0]
-    if fault is None:
-        state = _healthy_state(node, capacity, exhausted)
-    else:
-        state = "starting" if is_starting(node, records) else "unhealthy"
+    listed = _listed_node(node, capacity, records)
     report = NodeExplanation(
         scheduler=drain.scheduler,
         cluster=summary,
         node=capacity,
-        state=state,
+        state=listed.state,
         departing=capacity.closed == "cordoned" or is_being_removed(node),
         taints=[str(taint) for taint in node.spec.taints if taint.is_hard],
-        exhausted=exhausted,
-        fault=_fault_report(node, fault) if fault else None,
+        exhausted=listed.exhausted,
+        fault=listed.fault,
         workloads=_workloads(capacity, cluster),
         unused_local_volumes=local_volumes_by_node(records.store).get(node.name, []),
         drain=drain.brief(),
@@ -54,6 +50,23 @@ def node_explanation(
         doubts = [caveat for caveat in drain.cluster.caveats if caveat.is_open and caveat not in summary.caveats]
         return replace(report, cluster=with_caveats(summary, *doubts))
     return report
+
+
+def listed_nodes(cluster: ClusterState, records: Records) -> list[ListedNode]:
+    """Return every node. Those that take no pods come first, since a screen may cut the list."""
+    capacities = {capacity.name: capacity for capacity in current_node_capacities(cluster)}
+    entries = (_listed_node(node, capacities[node.name], records) for node in records.store.nodes)
+    return sorted(entries, key=lambda entry: (entry.fault is None, entry.state in ("schedulable", "tainted")))
+
+
+def _listed_node(node: Node, capacity: NodeRoom, records: Records) -> ListedNode:
+    exhausted = [resource for resource in capacity.allocatable if capacity.free(resource) == 0]
+    if (fault := node_fault(node, records)) is None:
+        state = _healthy_state(node, capacity, exhausted)
+    else:
+        state = "starting" if is_starting(node, records) else "unhealthy"
+    finding = replace(_fault_report(node, fault), summary=shared_outage(records, node.name)) if fault else None
+    return ListedNode(node=capacity, state=state, exhausted=exhausted, fault=finding)
 
 
 def _healthy_state(node: Node, capacity: NodeRoom, exhausted: list[str]) -> NodeStateName:

@@ -62,8 +62,9 @@ def _shown_resources(node: NodeRoom) -> list[str]:
 
 
 def _with_daemon_sets_together(workloads: Sequence[WorkloadOnNode]) -> list[list[WorkloadOnNode]]:
-    """Give all DaemonSets one row, at the place of the largest. Every node has them, and none of their pods moves."""
-    return grouped(workloads, lambda entry: None if entry.workload.kind == "DaemonSet" else entry.workload)
+    """Give all DaemonSets one row, at the place of the largest, and all static pods another. None of them moves."""
+    kinds = ("DaemonSet", "Node")
+    return grouped(workloads, lambda entry: entry.workload.kind if entry.workload.kind in kinds else entry.workload)
 
 
 def _requests_table(node: NodeRoom, groups: Sequence[Sequence[WorkloadOnNode]]) -> Table:
@@ -75,6 +76,8 @@ def _requests_table(node: NodeRoom, groups: Sequence[Sequence[WorkloadOnNode]]) 
     rows = [Row(["All pods", *totals])]
     for group in groups:
         title = plural(len(group), group[0].workload.kind) if group[1:] else short_name(group[0].workload)
+        if group[0].workload.kind == "Node":
+            title = "Static pods" if group[1:] else f"Static pods in {group[0].workload.namespace}"
         rows.append(Row([title, *(_requests_text(group, resource) for resource in resources)]))
     return Table(columns, rows, row_noun="row")
 

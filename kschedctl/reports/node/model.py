@@ -43,6 +43,7 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
     unused_local_volumes: Annotated[list[str], doc("Bound PersistentVolumes on it that no pod uses now.")]
     drain: Annotated[Drain, doc("What `drain` reports for it. Its `scaleDown` says why an autoscaler keeps it.")]
     fixes: Annotated[list[FixReport], doc("The changes that let it be drained, or its autoscaler remove it.")] = []
+    stuck_pods: Annotated[dict[str, str], doc("Why pods on it do not run, by namespace/name.")] = {}
 
     @property
     def blocks_evictions(self) -> bool:
@@ -76,3 +77,12 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
             yield from self.drain.failures()
         if self.fault is not None and self.state == "unhealthy":
             yield self.fault
+
+
+class ListedNode(ReportObject, frozen=True, kw_only=True):
+    """One node of a list."""
+
+    node: Annotated[NodeRoom, doc("The node. Its `after` has the present requests.")]
+    state: Annotated[NodeStateName, doc("Whether it takes pods. If several states apply, the last of these.")]
+    exhausted: Annotated[list[str], doc("The resources of which nothing is free.")]
+    fault: Annotated[Caveat | None, doc("What makes it unhealthy, or has not cleared yet if it is starting.")]

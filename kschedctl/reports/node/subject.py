@@ -14,13 +14,14 @@ from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, counts_all_pods
 from kschedctl.reports.drain.scale_down import ScaleDownReason
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.drain.subject import drain_answer, drain_subject
-from kschedctl.reports.model import Blocked
+from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.node.model import NodeExplanation
+from kschedctl.sources.completeness import PARTIAL_INPUT
 
 
 def node_answer(report: NodeExplanation) -> Answer:
@@ -58,7 +59,20 @@ def node_subject(report: NodeExplanation) -> ScreenSubject:
     if report.state == "schedulable":
         subject = replace(subject, result=f"{subject.result}: {_free_text(report)}")
     evidence = [*_state_evidence(report), *_autoscaler_evidence(report), *_drain_evidence(report)]
-    return replace(subject, evidence=evidence)
+    return replace(
+        subject,
+        evidence=evidence,
+        is_qualified=subject.is_qualified or bool(report.stuck_pods) or _needs_attention(report),
+        is_observed=counts_all_pods(report.cluster),
+    )
+
+
+def _needs_attention(report: NodeExplanation) -> bool:
+    """Return whether the autoscaler does not count the node as working, or may remove it although a drain fails."""
+    if report.scale_down is None:
+        return False
+    codes = {blocker.code for blocker in report.scale_down.blockers}
+    return "not-initialized" in codes or (not codes and report.drain.verdict == "no")
 
 
 def keeping_settings(report: NodeExplanation) -> list[ScaleDownReason]:
@@ -103,7 +117,15 @@ def _free_text(report: NodeExplanation) -> str:
 
 def _faults(report: NodeExplanation) -> Iterator[Statement]:
     if report.state == "unhealthy" and (fault := report.fault) is not None:
-        yield Statement(fault.message, fault.evidence, untested_step(fault.next_step, fault.commands))
+        yield fault_statement(fault)
+
+
+def fault_statement(fault: Caveat, outage: str = "") -> Statement:
+    """Word a node's fault. It serves as the example for an `outage` of its whole zone or pool."""
+    step = untested_step(fault.next_step, fault.commands)
+    if outage:
+        return Statement(outage, [f"For example, {fault.message}.", *fault.evidence], step)
+    return Statement(fault.message, [*fault.evidence, *map(as_sentence, filter(None, [fault.summary]))], step)
 
 
 def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
@@ -112,11 +134,14 @@ def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
     if report.departing and report.state != "removing":
         state = "is cordoned" if report.node.closed == "cordoned" else "is being removed"
     else:
-        state = _short_state_text(report)
+        state = "is healthy" if report.state == "tainted" else _short_state_text(report)
     failure = f"{leading_nodes([report.node.name])} {state}, but cannot be drained"
 
     def workload_state(entry: Blocked) -> str:
-        return failure if entry.stage == "evict" else subject.state(entry)
+        if entry.stage == "evict":
+            return failure
+        is_headline = report.departing and entry == report.drain.blocked_workloads[0]
+        return f"{failure}, and {subject.state(entry)}" if is_headline else subject.state(entry)
 
     return replace(subject, failure=failure, state=workload_state)
 
@@ -150,14 +175,17 @@ def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> Scre
         result=headline,
         evidence=evidence,
         warnings=[*drained.warnings, *subject.warnings],
-        steps=list(map(_sparing_node, diagnostic.steps)),
+        steps=list(filter(None, map(_sparing_node, diagnostic.steps))),
+        minor_doubts=[*VERSION_DOUBTS, *PARTIAL_INPUT],
         failures=[replace(cause, step=cause.step and _sparing_node(cause.step)) for cause in diagnostic.other_causes],
         is_qualified=True,
     )
 
 
-def _sparing_node(step: NextStep) -> NextStep:
-    """Withhold the commands of a disruptive step, since no one has asked to drain this node."""
+def _sparing_node(step: NextStep) -> NextStep | None:
+    """Leave out a forced drain, and the commands of a disruptive step, since no one has asked to drain this node."""
+    if any(command.startswith("kubectl drain") for action in step.actions for command in action.commands):
+        return None
     return replace(step, is_withheld=step.is_disruptive)
 
 
@@ -243,7 +271,10 @@ def _drain_evidence(report: NodeExplanation) -> Iterator[str]:
 
 
 def _warnings(report: NodeExplanation) -> Iterator[str]:
-    """Say what the table of requests does not show: pods that count for nothing, and data on the node."""
+    """Say what the table of requests does not show: stuck pods, pods that count for nothing, and data on the node."""
+    if report.fault is None and (names := list(report.stuck_pods)):
+        others = f" The same node has {plural(len(names) - 1, 'more stuck pod')}." if names[1:] else ""
+        yield f"{names[0]} is unavailable: {report.stuck_pods[names[0]]}.{others}"
     unmeasured_count = sum(
         len(workload.pods)
         for workload in report.workloads

@@ -15,6 +15,7 @@ from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
 from kschedctl.workloads.references import ResolvedReference, match_reference
 from kschedctl.workloads.workload import pod_template
@@ -50,6 +51,14 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
         f"{reference_text}: no such file, and pod {name!r} not found in namespace {pod_reference.namespace!r}",
         hint=hint or "Pass a file, POD, NAMESPACE/POD, TYPE/NAME or NAMESPACE/TYPE/NAME.",
     )
+
+
+def named_object(store: Store, reference_text: str, namespace: str | None) -> TopLevel | None:
+    """Return the namespaced object that a command line names, if it exists."""
+    reference = match_reference(reference_text, namespace or "default", lambda: store.objects)
+    if reference is None or (kind := find_kind(reference.kind)) is None:
+        return None
+    return store.find(kind.type, reference.name, reference.namespace)
 
 
 def find_candidate(session: Session, kind_name: str, name: str, namespace: str) -> PodRecord | Workload:
