@@ -13,6 +13,7 @@ from kschedctl.reports.diagnostic.model import Diagnostic
 from kschedctl.reports.diagnostic.paragraphs import step_paragraphs
 from kschedctl.reports.model import Blocked, Caveat, NoNodeGroup
 from kschedctl.reports.node.model import NodeExplanation
+from kschedctl.reports.node_overview.model import NodeOverview
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
@@ -37,6 +38,8 @@ def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) 
         answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | _in_words(report))
         if isinstance(report, NodeExplanation):
             answers[-1] |= _part(report, "state", "node", "workloads")
+        if isinstance(report, NodeOverview):
+            answers += (_part(report, "verdict") | _part(entry, "state", "node") for entry in report.nodes)
         risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
         findings += report.findings
         refusals += (group for each in report.all_clusters() if each.scale_up for group in each.scale_up.no_node)

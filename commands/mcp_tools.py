@@ -9,6 +9,7 @@ import kschedctl as api
 from kschedctl.advice.search_limits import default_limits_for
 from kschedctl.errors import UsageError
 from kschedctl.operations.explain import explain_request
+from kschedctl.operations.explain_node import list_nodes
 from kschedctl.reports.report_list import ReportList
 from kschedctl.sources.content import Input, RenderedManifests
 from kschedctl.sources.namespacing import explicit_namespace
@@ -17,7 +18,7 @@ from kschedctl.whatif.manifests import has_pods
 from kschedctl.whatif.risks.effects import RiskEffect
 
 from .change_options import ChangeOptions, PreparedChanges
-from .pod_arguments import may_name_nodes, named_nodes, with_pod_type
+from .pod_arguments import is_node_list, may_name_nodes, named_nodes, with_pod_type
 from .pod_selection import select_after_changes
 from .question_scope import QuestionScope
 
@@ -50,6 +51,8 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     changes = ChangeOptions(change_files=files)
     if tool == "explain":
         names = [with_pod_type(name, cluster) for name in names]
+        if not paths and is_node_list(names, cluster, namespace):
+            return ReportList([list_nodes(PreparedChanges(changes, (), namespace).apply_to(cluster))])
         if node_names := named_nodes(names, paths):
             changed_cluster = PreparedChanges(changes, (), namespace).apply_to(cluster)
             return ReportList([api.explain_node(changed_cluster, name) for name in node_names])

@@ -39,7 +39,7 @@ def named_pod_shortfall(records: Records, session: Session, pod: Pod) -> Shortfa
     if pod.status.phase == "Succeeded" or not (pod.spec.node_name or pod.is_terminal):
         return None
     if pod.is_terminal:
-        record = records.start_failure(pod)
+        record = next(iter(records.container_failures(pod)), None)
         wording = failed_pod_wording(pod, record)
         reason = BlockReason(Stage.START, "pod-failed", None, wording.reason, wording=wording)
         return Shortfall(workload, reason, 1, (pod,), record)

@@ -66,7 +66,7 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
         if report.not_started is not None:
             not_started_reports.append(report)
             continue
-        if report.shortfall is not None or report.eviction is not None:
+        if report.shortfall is not None or report.eviction is not None or report.has_only_state:
             yield document(report, context)
             continue
         yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
@@ -123,7 +123,7 @@ def document(
         blocks=[*scale_up_blocks(report.cluster, name_pods=False), *kueue_blocks(report.kueue)],
         screen_blocks=list(screen_blocks(report, registry)),
     )
-    if report.shortfall or report.not_started or report.eviction or is_held(report.kueue):
+    if report.shortfall or report.not_started or report.eviction or report.has_only_state or is_held(report.kueue):
         details = list[Block]([FactList.from_pairs(_state_rows(report))])
     else:
         details = list(_blocks(report, group, registry))

@@ -30,6 +30,8 @@ _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium
 
 def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     """Yield the tables of the default view: the scores of the best nodes, and why the others are filtered out."""
+    if report.state is not None:  # the screen is about that state, and not about a new pod
+        return
     if report.scheduled and report.verdict != "no" and report.group is None and report.replicas is None:
         yield from all_replicas_blocks(report.pod, report.cluster)
     yield from kueue_blocks(report.kueue, is_brief=True)
