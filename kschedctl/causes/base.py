@@ -70,14 +70,9 @@ class Remark(Struct, frozen=True):
         candidates: Fixes that follow from the fact. Each is reported only if it passes a simulation.
         commands: The shell commands for `hint`.
         last_resorts: The kinds of fix to test before `hint` is given, if no other passes.
-        reason: The words for the headline, if this fact is the real cause and the filter's rejection only a symptom.
-        covers_symptom: Whether `reason` makes a sentence about the filter's rejection unnecessary.
-        is_detail: Whether the fact only illustrates the headline, and so is not listed as evidence.
+        reason: The words that it offers for the headline, if it is proved to be the cause. See `headline.py`.
         is_aside: Whether the fact does not explain the headline, so that the default view leaves the fact out.
         stated_change: If the fact gives a field's old and new value, the end of its path, such as `/spec/replicas`.
-        requirement: The requirement of the pod that the fact names, so that no other sentence has to name it.
-        headline_clause: What the headline adds to the filter's words, if this fact is the other half of the cause.
-        as_evidence: Shorter words than `reason`, for a fact without `text` whose headline gives way to another.
     """
 
     code: str
@@ -87,13 +82,8 @@ class Remark(Struct, frozen=True):
     candidates: tuple[CandidateStep, ...] = ()
     commands: tuple[str, ...] = ()
     reason: str = ""
-    covers_symptom: bool = False
-    is_detail: bool = False
     is_aside: bool = False
     stated_change: str = ""
-    requirement: str = ""
-    headline_clause: str = ""
-    as_evidence: str = ""
     last_resorts: tuple[LastResort, ...] = ()
 
 
@@ -172,15 +162,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def evidence(self) -> list[str]:
         """Return whole sentences that support `text`. A screen shows the first three."""
-        return [as_sentence(fact.text) for fact in self._evidence_facts()]
+        return [as_sentence(fact.text) for fact in self.facts()[1:]]
 
     def asides(self) -> list[str]:
         """Return the sentences of `evidence` that do not explain `text`. The default view leaves them out."""
-        return [as_sentence(fact.text) for fact in self._evidence_facts() if fact.is_aside]
-
-    def _evidence_facts(self) -> list[Remark]:
-        facts_after_headline = self.facts()[1:]
-        return [fact for fact in facts_after_headline if not fact.is_detail]
+        return [as_sentence(fact.text) for fact in self.facts()[1:] if fact.is_aside]
 
     def exact_message(self) -> str:
         """Return the Kubernetes message that the cause reproduces, such as an admission error, or an empty string."""
@@ -253,13 +239,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         yield from self.details()
         for remark in self.remarks:
             # Some remarks have only words for a headline, which serve as evidence here.
-            yield replace(remark, text=remark.text or remark.as_evidence or remark.reason)
-
-    def facts_after(self, condition: str) -> Iterator[Remark]:
-        """Yield the facts for another cause to quote. The first opens with a `condition`, like "with the old spec"."""
-        main_fact, *other_facts = self.facts()
-        yield replace(main_fact, text=f"{condition}, {main_fact.text}")
-        yield from other_facts
+            yield replace(remark, text=remark.text or remark.reason)
 
     def settings(self) -> list[Setting]:
         """Return all responsible fields, the most likely first."""

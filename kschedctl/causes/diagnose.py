@@ -13,6 +13,7 @@ The work has two phases, because a simulation goes on after a pod is rejected:
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -27,7 +28,6 @@ from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
 from kschedctl.causes.observations import observed_clause, with_node_scope
 from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.rejection import MAX_OBSTACLES
 from kschedctl.causes.symptom import filter_rejection, with_closest_obstacle_first
 from kschedctl.causes.volumes.published_capacity import with_capacity_advice
 from kschedctl.objects.apps import StatefulSet
@@ -37,6 +37,9 @@ from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.stateful_set_update import keeps_pending_pods
+
+_MAX_OBSTACLES: Final = 3
+"""How many obstacles are worded with the nodes' values, in case one of them turns out to be the main one."""
 
 
 def diagnose(facts: PodFacts) -> BlockCause:
@@ -91,11 +94,11 @@ def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Or
 
 
 def _origins_with_observations(attempt: FailedAttempt) -> Origins:
-    """Return the attempt's origins, with a clause for each reported obstacle that says what the nodes have now."""
+    """Return the attempt's origins, with a clause for the first obstacles that says what the nodes have now."""
     origins = with_node_scope(attempt)
     clause_by_cause = {}
     # The loop runs backward, so that the earlier of two obstacles with the same cause keeps its clause.
-    for obstacle in reversed(attempt.narrowing.obstacles[:MAX_OBSTACLES]):
+    for obstacle in reversed(attempt.narrowing.obstacles[:_MAX_OBSTACLES]):
         attempt_at_obstacle = replace(attempt, main=obstacle.reason, nodes=obstacle.nodes)
         nodes = origins.named_nodes(obstacle.nodes, attempt.narrowing)
         clause_by_cause[obstacle.reason.cause] = observed_clause(attempt_at_obstacle, nodes)

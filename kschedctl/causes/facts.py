@@ -120,7 +120,6 @@ class Origins(Struct, frozen=True):
         scope: A phrase for the nodes where the pod belongs, such as `in pool gpu`, if one is known.
         observed: For the reported obstacles, a clause that says what the pod needs and what the nodes have.
         bystanders: The nodes to ignore because taints reserve them for other pods. See `bystanders.py`.
-        causes_in_scope: The requirements that `scope` expresses, as `in pool gpu` does for `pool=gpu`.
     """
 
     by_cause: dict[Cause, Origin] = {}
@@ -130,7 +129,6 @@ class Origins(Struct, frozen=True):
     scope: str = ""
     observed: dict[Cause, str] = {}
     bystanders: frozenset[str] = frozenset()
-    causes_in_scope: tuple[Cause, ...] = ()
 
     @property
     def after_template_change(self) -> str:

@@ -10,7 +10,7 @@ A *scope* is the phrase that says which nodes a clause is about, such as "in poo
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -32,20 +32,13 @@ from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.plugins.explanations.affinity import exclusive_placement_label
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 
 _MAX_SCOPE_LENGTH: Final = 32
 _MAX_SAMPLED_NODES: Final = 50
-
-
-class _Scope(NamedTuple):
-    """A `phrase` for the pod's nodes, and the rejections of other nodes that the phrase already explains."""
-
-    phrase: str = ""
-    explained_causes: tuple[Cause, ...] = ()
 
 
 def with_node_scope(attempt: FailedAttempt) -> Origins:
@@ -56,17 +49,16 @@ def with_node_scope(attempt: FailedAttempt) -> Origins:
         return attempt.origins
     excluded_nodes = [node for node in narrowing.all_nodes if node not in own_nodes]
     undrained_nodes = [node for node in excluded_nodes if not attempt.is_departing(node)]
-    scope = _exact_scope(attempt, undrained_nodes) if undrained_nodes else _Scope()
+    scope = _exact_scope(attempt, undrained_nodes) if undrained_nodes else ""
     if scope is None:
         scope = _vague_scope(attempt)
     elif len(undrained_nodes) < len(excluded_nodes):
         # The simulation drains some nodes, so the clause is about the nodes that are "left in pool gpu".
-        cordons = tuple(limit.cause for limit in narrowing.limits if limit.cause.code == CauseCode.CORDONED)
-        scope = _Scope(f"left {scope.phrase}".rstrip(), scope.explained_causes + cordons)
-    return replace(attempt.origins, scope=scope.phrase, causes_in_scope=scope.explained_causes)
+        scope = f"left {scope}".rstrip()
+    return replace(attempt.origins, scope=scope)
 
 
-def _exact_scope(attempt: FailedAttempt, other_nodes: Sequence[str]) -> _Scope | None:
+def _exact_scope(attempt: FailedAttempt, other_nodes: Sequence[str]) -> str | None:
     """Name a pool or a label that the pod's nodes have and `other_nodes` lack. Return None if no short phrase does."""
     own_nodes = [attempt.node(name) for name in attempt.eligible_nodes]
     limits = attempt.narrowing.limits
@@ -74,23 +66,21 @@ def _exact_scope(attempt: FailedAttempt, other_nodes: Sequence[str]) -> _Scope |
     other_pools = (node_pool(attempt.node(name)) for name in other_nodes)
     pool_phrase = pools_scope(own_nodes)
     if 0 < len(pool_phrase) <= _MAX_SCOPE_LENGTH and own_pools.isdisjoint(other_pools):
-        labels = own_nodes[0].metadata.labels
-        pool_selectors = tuple(limit.cause for limit in limits if labels.get(limit.cause.key) in own_pools)
-        return _Scope(pool_phrase, pool_selectors)
+        return pool_phrase
     for limit in limits:
         label_phrase = attempt.origins.by_cause.get(limit.cause, Origin()).scope
         if 0 < len(label_phrase) <= _MAX_SCOPE_LENGTH and set(limit.nodes).issuperset(other_nodes):
-            return _Scope(label_phrase, (limit.cause,))
+            return label_phrase
     return None
 
 
-def _vague_scope(attempt: FailedAttempt) -> _Scope:
+def _vague_scope(attempt: FailedAttempt) -> str:
     """Call the pod's nodes the nodes "it can use", and add their pools if the phrase stays short."""
     # "It can use" would contradict a clause that says that the pod does not tolerate these nodes.
     phrase = "that suit it" if attempt.main.is_lasting_taint else USABLE
     pool_phrase = pools_scope(map(attempt.node, attempt.eligible_nodes))
     with_pools = f"{phrase} {pool_phrase}"
-    return _Scope(with_pools if pool_phrase and len(with_pools) <= _MAX_SCOPE_LENGTH else phrase)
+    return with_pools if pool_phrase and len(with_pools) <= _MAX_SCOPE_LENGTH else phrase
 
 
 def observed_clause(attempt: FailedAttempt, nodes: NamedNodes) -> str:

@@ -31,7 +31,7 @@ from kschedctl.sources.manifest_edits import without_free_text
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.revisions import superseding_deployment
+from kschedctl.workloads.revisions import superseding_cron_job, superseding_deployment
 from kschedctl.workloads.workload import key_of
 
 _COUNTERPARTS_OF_DEPLOYMENT_FIELDS: Final = {
@@ -89,15 +89,17 @@ class SettingOwners:
         return self.described(self._in_revision_of_pod(workload_setting, pod))
 
     def _in_revision_of_pod(self, setting: Setting, pod: Pod) -> Setting:
-        """Move a setting to the ReplicaSet of an old pod, if the Deployment no longer has the value that blocks it."""
+        """Move a setting to an old pod's ReplicaSet or Job, if their owner no longer has the value that blocks it."""
         controller = pod.metadata.controller
-        deployment = superseding_deployment(pod, self._session.cluster.objects.ownership.workload)
-        if controller is None or deployment is None or not setting.path.startswith("/spec/template/spec/"):
+        find_workload = self._session.cluster.objects.ownership.workload
+        workload = superseding_deployment(pod, find_workload) or superseding_cron_job(pod, find_workload)
+        old_path = setting.path.removeprefix("/spec/jobTemplate")
+        if controller is None or workload is None or not old_path.startswith("/spec/template/spec/"):
             return setting
-        replica_set = NamedObject(kind=controller.kind, namespace=pod.namespace, name=controller.name)
-        old_value = value_at(self.document(replica_set), setting.path)
-        current_value = value_at(to_document(deployment), setting.path)
-        return setting if old_value == current_value else replace(setting, object=replica_set)
+        revision = NamedObject(kind=controller.kind, namespace=pod.namespace, name=controller.name)
+        old_value = value_at(self.document(revision), old_path)
+        current_value = value_at(to_document(workload), setting.path)
+        return setting if old_value == current_value else replace(setting, object=revision, path=old_path)
 
     def _in_custom_resource(self, setting: Setting, workload: NamedObject, pod: Pod) -> Setting | None:
         """Locate a field of the pod in a custom resource's manifest. Return None unless that embeds a pod template."""

@@ -1,7 +1,8 @@
 """The functions that `diagnose.py` calls to find the cause of an unschedulable pod.
 
 A new cause needs one entry in `DETECTORS`. For example, `jobs.job_deadlock` returns a cause if two jobs each hold
-resources that the other waits for, and None for any other pod.
+resources that the other waits for, and None for any other pod. Each detector needs a harmless twin in
+tests/causes/test_harmless_twins.py, which has its pattern without its fault.
 
 The tables are used in this order:
 
@@ -56,6 +57,8 @@ REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
     rollouts.with_old_template,
+    rollouts.with_old_job,
+    rollouts.with_dropped_rule,
     refused_claims.with_classless_volume,
     planned_nodes.with_planned_attach_limit,
     failed_launches.with_backoff,
@@ -96,6 +99,7 @@ use `inherited.py` and `volumes/claim_trace.py`.
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     claims.with_lost_location,
+    claims.with_migrated_volume,
     claims.with_unknown_host,
     unusable_claims.with_claim_holders,
     node_selection.with_open_zones,
@@ -118,11 +122,10 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     other_pods.terms_met_separately,
     missing_nodes.faulty_nodes,
     missing_nodes.removed_nodes,
-    missing_nodes.reserved_matches,
+    missing_nodes.reserved_volume,
     shared_claims.claim_neighbor,
     cordons.retired_pool,
     node_selection.near_nodes,
-    node_selection.labels_of_own_nodes,
     shortages.decimal_node_size,
     shortages.disabled_preemption,
     node_selection.default_selector_override,

@@ -10,6 +10,7 @@ Suppose that a pod selects `pool=web`, and both nodes of that pool are full. Thi
   8, and the nodes run out of cpu". Many rejections have no lead.
 
 The other facts become the evidence below the headline. An *aside* is evidence that the default view leaves out.
+Why each of the other nodes rejects the pod is left to the report's table of nodes.
 """
 
 from __future__ import annotations
@@ -30,16 +31,17 @@ from kschedctl.causes.filter_wording import (
     shortage_clause,
     wording_of,
 )
+from kschedctl.causes.headline import choose_headline
 from kschedctl.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
-from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command, listed
-from kschedctl.causes.reasons import SHORTAGES, Narrowing, PodObstacle, only_rejected_by, rejected_nodes
+from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
+from kschedctl.causes.reasons import SHORTAGES, Narrowing, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
@@ -62,17 +64,6 @@ _SELF_EXPLAINING_CAUSES: Final = (
     CauseCode.NODE_FEATURE,
 )
 """The causes to whose clause the plugin's own text adds nothing."""
-_REMARKS_REPLACED_BY_COMPARISON: Final = (
-    "Selection",
-    "Contradiction",
-    "UnmatchedVolume",
-    "IdleNodes",
-    "OtherPool",
-    "NodeLabels",
-)
-_REMARKS_ABOUT_UNAVAILABLE_NODES: Final = ("CordonedNodes", "IdleNodes", "LostZone", "NodesDown", "SomeNodesDown")
-_MAX_HEADLINE_LENGTH: Final = 100
-MAX_OBSTACLES: Final = 3
 
 
 class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
@@ -135,9 +126,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def lead(self) -> Remark | None:
-        """The last remark that offers a headline, if any does. A later remark rests on more evidence."""
-        remarks = (*self.origin.remarks, *self.surroundings, *self.remarks)
-        return next((remark for remark in reversed(remarks) if remark.reason), None)
+        """The remark that gives the headline, if any does."""
+        return choose_headline((*self.surroundings, *self.remarks))
 
     @cached_property
     def _values(self) -> dict[str, str]:
@@ -150,112 +140,47 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return values
 
     def text(self) -> str:
-        """Return the headline: the lead, or else the symptom with what the surroundings add, if that fits."""
-        if self.lead:
-            return self.lead.reason
-        symptom = self.symptom_text()
-        clauses = [symptom, *(remark.headline_clause for remark in self.surroundings)]
-        headline = ", and ".join(clause for clause in clauses if clause)
-        return headline if len(headline) <= _MAX_HEADLINE_LENGTH else symptom
+        """Return the headline: the lead, or else the symptom."""
+        return self.lead.reason if self.lead else self.symptom_text()
 
     @property
     def states_free_amount(self) -> bool:
         """Whether the headline ends with how much of a resource the nodes have free."""
-        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or self.main.too_large:
-            return False
-        if self.lead:
-            # The lead for a grown request is the shortage's own clause with another opening.
-            return self.lead.code == "Growth" and self.lead.covers_symptom
-        return self.text() == self.symptom_text()
-
-    def symptom_text(self) -> str:
-        """Word the main obstacle."""
-        return self._obstacle_clause(self.narrowing.main_obstacle)
-
-    def supporting_facts(self) -> Iterator[Remark]:
-        """Yield the facts below the headline. Facts that explain the headline precede those that only surround it."""
-        lead = self.lead
-        if lead:
-            if not lead.covers_symptom:
-                yield Remark(self.main.cause.code, self.symptom_text())
-            yield lead
-        # The remarks that were added after the lead are its evidence, so they move to the front.
-        lead_index = next((index for index, remark in enumerate(self.remarks) if remark is lead), len(self.remarks))
-        lead_evidence = self.remarks[lead_index:]
-        earlier_remarks = self.remarks[:lead_index]
-        for remark in (*lead_evidence, *self.details(), *earlier_remarks):
-            if remark is not lead and not self._is_superseded_by_lead(remark):
-                text = remark.text or remark.as_evidence or remark.reason
-                yield replace(remark, text=text, is_aside=self._is_aside(remark))
-
-    def _is_aside(self, remark: Remark) -> bool:
-        """Return whether the default view should leave out a fact, because it repeats or distracts from the headline.
-
-        Once a single setting is known to be at fault, facts about other nodes and pods are a distraction.
-        """
-        is_in_headline = bool(remark.headline_clause) and not self.lead and self.text() != self.symptom_text()
-        if is_in_headline or remark.is_aside:
-            return True
-        if remark in self.remarks:
-            # The final diagnosis added this remark on purpose.
-            return False
-        has_changed_setting = bool(self.mismatches) and self.mismatches[0].distance == Distance.CHANGED
-        if has_changed_setting:
-            return remark.code not in ("Detail", "DefaultRequest") and not remark.hint
-        if self.lead is None:
-            return False
-        if self.lead.code == "Comparison":
-            # The headline compares two fields, so only facts about the requirement itself still help.
-            return remark not in self.origin.remarks
-        return remark.code in ("IdleNodes", "Contradiction", "NodeLabels")
+        is_full = self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not self.main.too_large
+        return is_full and self._states_amounts
 
     @property
-    def _lead_replaces_symptom(self) -> bool:
-        """Whether the lead names another fault than the symptom. A grown request is still the same shortage."""
-        return self.lead is not None and self.lead.covers_symptom and self.lead.code != "Growth"
+    def _states_amounts(self) -> bool:
+        """Whether a shortage's headline has its amounts. The lead for a grown request only has another opening."""
+        return self.lead is None or self.lead.stated_change.startswith("/requests/")
 
-    def _is_superseded_by_lead(self, remark: Remark) -> bool:
-        """Return whether to drop a fact, because it repeats the lead or supports a symptom that is not shown."""
-        if self.lead is None:
-            return False
-        if self.lead.code == "Strategy" and remark.code in ("IdleNodes", "OtherPool"):
-            # The rollout strategy is at fault, so free capacity elsewhere is beside the point.
-            return True
-        if not self._lead_replaces_symptom:
-            return False
-        if self.lead.code == "Comparison" and remark.code in _REMARKS_REPLACED_BY_COMPARISON:
-            return True
-        return remark.covers_symptom or remark.code in ("Detail", self.main.cause.code)
+    def supporting_facts(self) -> Iterator[Remark]:
+        """Yield the facts below the headline, starting with those of the lead."""
+        lead = self.lead
+        if self.main.cause.code in SHORTAGES and not self._states_amounts:
+            yield Remark(self.main.cause.code, self.symptom_text())
+        if lead and not lead.stated_change:  # The headline has the change already.
+            yield lead
+        blames_one_field = self._has_changed_setting or (lead is not None and lead.code == "Comparison")
+        for remark in (*self.details(), *self.remarks):
+            if remark is not lead:
+                is_aside = remark.is_aside or (blames_one_field and remark in self.surroundings and not remark.hint)
+                yield replace(remark, text=remark.text or remark.reason, is_aside=is_aside)
+
+    @property
+    def _has_changed_setting(self) -> bool:
+        return any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
 
     def details(self) -> Iterator[Remark]:
-        """Yield the facts about the main obstacle, and then the facts that say why no other node helps."""
-        yield from self._main_obstacle_details()
-        yield from self.origin.remarks
-        yield from self._other_obstacle_remarks()
-        yield from self._further_shortages()
-        yield from self._selection_remarks()
-        yield from self.surroundings
-        yield from self._taint_and_cordon_remarks()
-        if len(self.narrowing.obstacles) > MAX_OBSTACLES:
-            yield Remark("OtherReasons", "other nodes fail for other reasons", is_aside=True)
-
-    def _main_obstacle_details(self) -> Iterator[Remark]:
-        """Yield what the symptom leaves out: all nodes with a low attach limit, or the plugin's own explanation."""
-        if self._has_low_attach_limit:
-            if len(self.nodes.names) > 1:
-                yield Remark("Detail", f"the limit is too low on {self.nodes}")
-            return
-        has_specific_clause = bool(self.origin.clause) or self._is_observed(self.main)
-        if not has_specific_clause and self.main.cause.code not in _SELF_EXPLAINING_CAUSES:
+        """Yield the facts about the main obstacle, and the limits that the pod's own manifest does not show."""
+        has_specific_clause = self.lead or self.origin.clause or self._is_observed(self.main)
+        if not (has_specific_clause or self._has_low_attach_limit or self.main.cause.code in _SELF_EXPLAINING_CAUSES):
             yield Remark("Detail", self.main.eligible_text or self.main.text)
-
-    def _other_obstacle_remarks(self) -> Iterator[Remark]:
-        """Say what rejects the pod on the rest of the nodes where it belongs."""
-        for index, obstacle in enumerate(self.narrowing.obstacles[1:MAX_OBSTACLES]):
-            opening = "other nodes do not help, because " if index == 0 else ""
-            # Nodes that have the main obstacle too need no second explanation.
-            is_aside = set(obstacle.nodes).issubset(self.main.nodes)
-            yield Remark(obstacle.reason.cause.code, opening + self._obstacle_clause(obstacle), is_aside=is_aside)
+        yield from self.origin.remarks
+        for origin in self.limit_origins:
+            if origin.owner and origin.demand not in self.text():
+                yield Remark("Selection", f"{origin.demand}, which rules out other nodes")
+        yield from self.surroundings
 
     @property
     def _has_low_attach_limit(self) -> bool:
@@ -269,87 +194,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         """
         return bool(self.origins.observed.get(reason.cause)) and wording_of(reason) is not WORDING["BalancerPort"]
 
-    @cached_property
-    def _tie_to_cordoned_nodes(self) -> Origin | None:
-        """The limit, such as a local volume, that ties the pod to cordoned nodes, if a cordon is the main obstacle."""
-        if self.main.cause.code != CauseCode.CORDONED:
-            return None
-        return next((origin for origin in self.limit_origins if origin.demand), None)
-
-    def _selection_remarks(self) -> Iterator[Remark]:
-        """Name the requirements that keep the pod off other nodes, unless another sentence names them."""
-        origins = [origin for origin in self.limit_origins if not self._is_named_elsewhere(origin)]
-        demands = [origin.demand or f"it must satisfy {origin.requirement}" for origin in origins]
-        if demands and self.lead and self.lead.code == "EmptiestDomain":
-            # The headline is already about the nodes that the requirements rule out.
-            yield Remark("Selection", listed(demands))
-            return
-        for origin, demand in zip(origins, demands, strict=True):
-            is_aside = not self._contributes_to_cause(origin)
-            yield Remark("Selection", f"{demand}, which rules out other nodes", is_aside=is_aside)
-
-    def _contributes_to_cause(self, limit_origin: Origin) -> bool:
-        """Return whether the reader must know a limit to understand why the pod cannot go elsewhere.
-
-        That holds for a bound volume, and for a requirement without which some node would take the pod.
-        """
-        main_cause = self.main.cause
-        if main_cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.STORAGE_CAPACITY):
-            # These obstacles explain themselves, unless the limit ties the pod to one host or to unsuitable nodes.
-            return limit_origin.is_on_one_host or is_status_taint(main_cause.key) or is_system_taint(main_cause.key)
-        if limit_origin.bound_claim:
-            return True
-        limits = (limit for limit in self.narrowing.limits if origin_of(limit, self.origins) == limit_origin)
-        return any(only_rejected_by(limit, self.reasons) for limit in limits)
-
-    def _is_named_elsewhere(self, limit_origin: Origin) -> bool:
-        """Return whether another sentence already shows a limit, as `in pool gpu` shows the selector `pool=gpu`."""
-        tie = self._tie_to_cordoned_nodes
-        if tie and (limit_origin is tie or tie.is_on_one_host):
-            return True
-        for remark in self.surroundings:
-            if remark.requirement == limit_origin.requirement or remark.code == "MislabeledNodes":
-                return True
-        shown_by_node_phrase = [self.origins.by_cause.get(cause) for cause in self.origins.causes_in_scope]
-        # The phrase for the nodes does not say that another object sets the limit.
-        return limit_origin.owner is None and self.nodes.is_group and limit_origin in shown_by_node_phrase
-
-    def _taint_and_cordon_remarks(self) -> Iterator[Remark]:
-        """Name the taints and cordons on nodes that the pod selects, since the reader expects those nodes to count."""
-        remark_codes = {remark.code for remark in self.surroundings}
-        if self.origins.daemon_set or remark_codes.intersection(_REMARKS_ABOUT_UNAVAILABLE_NODES):
-            return
-        reports_node_count = "TooFewNodes" in remark_codes
-        if not (self.limit_origins or reports_node_count):
-            return
-        limits = self.narrowing.limits
-        explained_nodes = rejected_nodes(limit for limit in limits if origin_of(limit, self.origins).requirement)
-        for limit in limits:
-            nodes = [node for node in limit.nodes if node not in explained_nodes]
-            if not nodes:
-                continue
-            explained_nodes.update(nodes)
-            values = placeholders(limit, NamedNodes(nodes))
-            if is_system_taint(limit.cause.key):
-                text = f"the taint {limit.cause.key} reserves {values['nodes']} for system pods"
-                yield Remark("Selection", text, is_aside=not reports_node_count)
-            elif limit.cause.code not in SHORTAGES and limit.cause not in self.origins.causes_in_scope:
-                yield Remark("Selection", wording_of(limit).clause.format_map(values))
-
-    def _further_shortages(self) -> Iterator[Remark]:
-        """Name the other resources that all of the same nodes lack, since freeing one resource would not be enough."""
-        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE:
-            return
-        for reason in self.reasons:
-            is_other_resource = reason.cause.code == self.main.cause.code and reason.cause != self.main.cause
-            if is_other_resource and set(reason.nodes).issuperset(self.nodes.names):
-                yield Remark(reason.cause.code, shortage_clause(reason, self.nodes, "it also requests"))
-
-    def _obstacle_clause(self, obstacle: PodObstacle) -> str:
-        """Word an obstacle with the most specific facts that are known. The filter's template is the fallback."""
-        reason = obstacle.reason
-        origin = origin_of(reason, self.origins)
-        nodes = self.origins.named_nodes(obstacle.nodes, self.narrowing)
+    def symptom_text(self) -> str:
+        """Word the main obstacle with the most specific facts that are known, or else with the filter's template."""
+        reason = self.main
+        origin = self.origin
+        nodes = self.nodes
         if reason.cause.code == CauseCode.CORDONED:
             return self._cordon_clause(nodes)
         if origin.clause:
@@ -357,6 +206,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if self._is_observed(reason):
             return self.origins.observed[reason.cause]
         if reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+            volume = next((limit for limit in self.limit_origins if limit.bound_claim), None)
+            if volume and reason.max_allocatable == 0 and len(reason.nodes) < len(self.narrowing.all_nodes):
+                return f"{volume.demand}, and no node it can use there has {reason.cause.key}"
             subject = "each pod" if self.origins.has_controller else "it"
             return shortage_clause(reason, nodes, origin.demand or f"{subject} requests")
         if not origin.demand:
@@ -376,7 +228,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         """Say that the pod's nodes are cordoned or being drained, after any requirement that ties the pod to them."""
         state = "being drained" if self.origin.is_drained else "cordoned"
         are_several = len(nodes.names) > 1
-        tie = self._tie_to_cordoned_nodes
+        tie = next((origin for origin in self.limit_origins if origin.demand), None)
         if tie is None:
             return f"{nodes.are} {state}" if are_several else f"the only node it can use, {nodes.names[0]}, is {state}"
         if tie.is_on_one_host:
@@ -412,7 +264,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if are_nodes_full and not self.origins.daemon_set:
             # Two full pools are two causes. The number of nodes and the first name identify a pool.
             key += f" on {len(self.narrowing.nodes)} from {min(self.narrowing.nodes)}"
-        if self.lead and self._lead_replaces_symptom:
+        if self.lead and not are_nodes_full and not self.lead.stated_change:
             key += f", {self.lead.code}"
         return key
 
@@ -450,8 +302,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def last_resorts(self) -> Sequence[LastResort]:
         """Return what the pod could give up, unless a setting has changed or more specific advice exists."""
-        has_changed_setting = any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
-        if has_changed_setting or last_remark_with_hint(self.remarks) or self._is_limited_by(CauseCode.POD_AFFINITY):
+        has_other_advice = self._has_changed_setting or last_remark_with_hint(self.remarks)
+        if has_other_advice or self._is_limited_by(CauseCode.POD_AFFINITY):
             return ()
         if self.traced_hint:
             return (last_remark_with_hint(self.surroundings) or self.origin).last_resorts

@@ -4,26 +4,27 @@ Old pods can be in the way. A Deployment with one pod on each of three nodes and
 for a fourth pod, and with `maxUnavailable: 0` it deletes no old pod first. `with_old_pods` detects that.
 
 The pending pod can also be the old one, whose template has since been corrected. `old_revision` detects that for a
-StatefulSet, and `with_old_template` for a Deployment.
+StatefulSet, `with_old_template` for a Deployment, and `with_old_job` for a CronJob.
 
 Each finding is verified by scheduling a pod again. `facts.pod` is the pending pod. A `Remark` adds a fact to its
-cause, and the remark's `reason`, if set, becomes the headline.
+cause, and the remark's `reason`, if set, is offered for the headline.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark
-from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.facts import PodFacts, bound_pods_of
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
+from kschedctl.causes.reasons import rejected_nodes
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.symptom import filter_rejection
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import plural
@@ -35,12 +36,14 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
 from kschedctl.workloads import Workload, WorkloadKey, replica_count
+from kschedctl.workloads.job import expand_cron_job
 from kschedctl.workloads.replica_sets import expand_deployment, is_same_template
-from kschedctl.workloads.revisions import superseding_deployment
+from kschedctl.workloads.revisions import superseding_cron_job, superseding_deployment
 from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update, uses_on_delete_strategy
 
 _MAX_SINGLE_TRIALS: Final = 3
+_ANTI_AFFINITIES: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
 
 
 class OldRevision(BlockCause, frozen=True, kw_only=True):
@@ -70,7 +73,7 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        yield from islice(self.symptom.facts_after("with the old spec"), 1)
+        yield Remark(self.symptom.code, f"with the old spec, {self.symptom.text()}")
         yield Remark("NotReplaced", "the current template fits, but the controller waits for the old pod to be ready")
 
     def summary(self) -> str:
@@ -105,14 +108,9 @@ def old_revision(facts: PodFacts) -> OldRevision | None:
     existing = session.find(pod.namespace, pod.name)
     if stateful_set is None or existing is None or existing.pod.node_name:
         return None
-    update_revision = stateful_set.status.update_revision
-    has_update_revision = update_revision != "" and pod.labels.get(REVISION_LABEL, "") == update_revision
-    if has_update_revision and not facts.is_outdated:
+    if not _awaits_update(facts.pod, stateful_set, facts):
         return None
-    ordinal = pod_ordinal(pod.name)
-    if not (uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, ordinal)):
-        return None  # Below the partition, the replacement would get the old template again.
-    replacement = expand_stateful_set(stateful_set, [ordinal]).pods[0]
+    replacement = expand_stateful_set(stateful_set, [pod_ordinal(pod.name)]).pods[0]
     node = _selected_node(session, replacement)
     if node is None:
         return None
@@ -125,6 +123,15 @@ def old_revision(facts: PodFacts) -> OldRevision | None:
         is_outdated=facts.is_outdated,
         symptom=facts.symptom,
     )
+
+
+def _awaits_update(record: PodRecord, stateful_set: StatefulSet, facts: PodFacts) -> bool:
+    """Return whether a pod may be from an old revision, and would be recreated from the current template."""
+    update_revision = stateful_set.status.update_revision
+    if update_revision and record.pod.labels.get(REVISION_LABEL) == update_revision and not facts.is_outdated:
+        return False
+    # Below the partition, the replacement would get the old template again.
+    return uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, pod_ordinal(record.name))
 
 
 def with_old_template(cause: BlockCause, facts: PodFacts) -> BlockCause:
@@ -141,6 +148,60 @@ def with_old_template(cause: BlockCause, facts: PodFacts) -> BlockCause:
         commands=(status,),
     )
     return cause.with_remarks(remark)
+
+
+def with_old_job(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Blame the pod's Job if its CronJob has another template by now, with which a pod would fit."""
+    pod = facts.pod.pod.source
+    job = facts.pod.pod.metadata.controller
+    cron_job = superseding_cron_job(pod, facts.ownership.workload) if pod else None
+    new_pods = expand_cron_job(cron_job, max_pods=1).pods if cron_job else ()
+    if job is None or not new_pods or _selected_node(facts.session, new_pods[0]) is None:
+        return cause
+    remark = Remark(
+        "OldTemplate",
+        "a pod from the CronJob's current template fits",
+        f"Delete Job {job.name}, which gives up that run",
+        commands=(kubectl_command("delete", "job", job.name, namespace=facts.pod.namespace),),
+        reason=f"Job {job.name} keeps an old template, with which {cause.text()}",
+    )
+    return replace(cause, names_fault=True, fix_order=FixOrder.CANDIDATES_THEN_HINT).with_remarks(remark)
+
+
+def with_dropped_rule(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Blame a StatefulSet's old pods if they keep an anti-affinity that its template no longer requires.
+
+    The rule works in both directions, so recreating only the pending pod does not help.
+    """
+    stateful_set = facts.ownership.workload(facts.workload)
+    if facts.main.cause.code not in _ANTI_AFFINITIES or not isinstance(stateful_set, StatefulSet):
+        return cause
+    affinity = stateful_set.spec.template.spec.affinity
+    if cause.names_fault or (affinity and affinity.pod_anti_affinity and affinity.pod_anti_affinity.required):
+        return cause
+    unusable_nodes = rejected_nodes(reason for reason in facts.reasons if reason.cause.code not in _ANTI_AFFINITIES)
+    old_pods = (
+        record
+        for record in bound_pods_of(facts.workload, facts.session.cluster)
+        if record.pod_class.terms.required_anti and _awaits_update(record, stateful_set, facts)
+        if facts.node_of(record).name not in unusable_nodes
+    )
+    old_pod = max(old_pods, key=lambda record: pod_ordinal(record.name), default=None)
+    if old_pod is None or not _pod_exists(facts):
+        return cause
+    replacement = expand_stateful_set(stateful_set, [pod_ordinal(facts.pod.name)]).pods[0]
+    if _selected_node_without(facts, [old_pod], replacement) is None:
+        return cause
+    names = (old_pod.name, facts.pod.name)
+    remark = Remark(
+        "OldTemplate",
+        "the template no longer requires that, but pods keep the rule until they are replaced",
+        f"Delete pods {listed(names)}{' after applying the template' if facts.is_outdated else ''}, "
+        f"if the application can do without {old_pod.name} while it restarts",
+        commands=(kubectl_command("delete", "pod", *names, namespace=facts.pod.namespace),),
+        reason=f"the anti-affinity of its old revision allows one pod per {domain_noun(facts.main.cause.key)}",
+    )
+    return replace(filter_rejection(facts.reasons), fix_order=FixOrder.SAFE_FIX_THEN_HINT).with_remarks(remark)
 
 
 class OldPods(Remark, frozen=True, kw_only=True):
@@ -191,7 +252,7 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "OldPods",
         f"the {'new' if max_surge == 0 else 'surge'} pod fits on {blocking.node} once {subject} gone",
         settings=(Setting(path="/spec/strategy"),),
-        is_detail=True,
+        is_aside=facts.main.cause.code != CauseCode.SPREAD_SKEW,
         workload=blocking.workload,
         pods=names,
         node=blocking.node,
@@ -203,7 +264,7 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     strategy = _strategy_remark(old_pods, workload, is_simulated=_pod_exists(facts))
     if _outlasts_rollout(cause):  # The strategy is not the real cause, so its words are dropped.
         return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
-    return cause.with_remarks(_with_headline(strategy, old_pods, facts), old_pods)
+    return cause.with_remarks(replace(strategy, reason=_old_pods_headline(old_pods, facts)), old_pods)
 
 
 def _pod_exists(facts: PodFacts) -> bool:
@@ -227,29 +288,23 @@ def _outlasts_rollout(cause: BlockCause) -> bool:
     return any(remark.code in ("LastingShortage", "TooFewNodes") for remark in cause.details())
 
 
-def _with_headline(remark: Remark, old: OldPods, facts: PodFacts) -> Remark:
-    """Return the remark with a headline that says what the old pods take from the new one, such as a host port."""
+def _old_pods_headline(old: OldPods, facts: PodFacts) -> str:
+    """Say what the old pods take from the new one, such as a host port. Say nothing if that is half the cause."""
     cause = facts.main.cause
     if old.are_terminating:
-        return replace(remark, reason=f"it waits for its old pod {old.pods[0]} to finish terminating")
-    if cause.code in (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY):
+        return f"it waits for its old pod {old.pods[0]} to finish terminating"
+    if cause.code in _ANTI_AFFINITIES:
         noun = domain_noun(cause.key)
-        reason = f"its anti-affinity allows one pod per {noun}, and its old pods leave no {noun} for a new one"
-        return replace(remark, reason=reason, covers_symptom=True)
+        return f"its anti-affinity allows one pod per {noun}, and its old pods leave no {noun} for a new one"
     if cause.code == CauseCode.HOST_PORT:
-        reason = f"its old pods still use host port {cause.key}, which the new pod needs"
-        return replace(remark, reason=reason, covers_symptom=True)
+        return f"its old pods still use host port {cause.key}, which the new pod needs"
     if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-        return replace(remark, reason=f"there is not enough {cause.key} to start a new pod while the old pods run")
+        return f"there is not enough {cause.key} to start a new pod while the old pods run"
     if cause.code == CauseCode.SPREAD_SKEW:
-        return replace(
-            remark, reason="its spread constraint also counts the old pods, which leaves no node for a new one"
-        )
+        return ""  # Old pods alone never close every domain. The symptom says what closes the emptiest one.
     if cause.code == CauseCode.VOLUME_IN_USE:
-        return replace(
-            remark, reason="its old pod still uses a volume that only one pod can mount", covers_symptom=True
-        )
-    return replace(remark, reason="a new pod fits only after an old pod is gone")
+        return "its old pod still uses a volume that only one pod can mount"
+    return "a new pod fits only after an old pod is gone"
 
 
 def _no_removal_text(workload: Workload | None) -> str:
@@ -373,12 +428,12 @@ def _sibling_pods(facts: PodFacts, namespace: str, key: WorkloadKey) -> Iterator
             yield record, pod
 
 
-def _selected_node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
-    """Return the node that the pending pod would get without some other pods, or None. The removal is undone."""
+def _selected_node_without(facts: PodFacts, records: Sequence[PodRecord], pod: Pod | None = None) -> str | None:
+    """Return the node that `pod`, by default the pending one, would get in a fork without some other pods."""
     with facts.session.cluster.fork():
         for record in records:
             remove_existing_pod(facts.session, record)
-        return _selected_node(facts.session, facts.pod)
+        return _selected_node(facts.session, pod or facts.pod)
 
 
 def _selected_node(session: Session, pod: Pod | PodRecord) -> str | None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, chain
-from typing import Any
+from typing import Any, Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -44,6 +44,9 @@ from kschedctl.workloads.replacement_pods import template_node_name
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.stateful_set import REVISION_LABEL
 from kschedctl.workloads.workload import pod_template
+
+_NODE_FIELD_NAMES: Final = {"/spec/taints": "taint", "/spec/unschedulable": "cordon"}
+"""What a sentence calls the fields below these paths."""
 
 
 class Witnesses:
@@ -175,7 +178,8 @@ class Witnesses:
 
 def _as_changed(setting: Setting, before: Any = UNSET) -> Setting:
     """Mark a field as changed. `before` is None if it was not set, and UNSET if its value is unknown."""
-    return replace(setting, source=WITNESSES, before=None if before is UNSET else value_text(before))
+    label = next((name for path, name in _NODE_FIELD_NAMES.items() if setting.path.startswith(path)), setting.label)
+    return replace(setting, label=label, source=WITNESSES, before=None if before is UNSET else value_text(before))
 
 
 def _with_changed_side(mismatch: Mismatch, before: Any) -> Mismatch:

@@ -2,7 +2,7 @@
 
 The scheduler says "Insufficient cpu". Comparing the workload with its version in the input says why: "its replicas
 rise from 3 to 10, and the nodes run out of cpu". Each finding is a `Remark` on the cause. A remark's `text` is shown
-as a detail, and its `reason` replaces the headline.
+as a detail, and its `reason` offers a headline.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
         may_be_pod_size = request_grew or attempt.main.too_large or attempt.origin.demand
         if desired_replicas(versions.old) > 0 and not may_be_pod_size:  # The count alone is the cause.
             headline = f"{scaling.text}, and the nodes run out of {resource}"
-            scaling = replace(scaling, text="", reason=headline, as_evidence=scaling.text)
+            scaling = replace(scaling, reason=headline)
         yield replace(scaling, stated_change="/spec/replicas")
         yield from explanations
     if (request_grew or count_grew) and versions.has_new_template and not attempt.main.too_large:
@@ -81,7 +81,7 @@ def _request_remark(old_request: int, new_request: int, attempt: FailedAttempt) 
     if new_request == attempt.main.needs and not attempt.origin.demand:
         nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
         headline = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
-        return Remark("Growth", "", reason=headline, covers_symptom=True, stated_change=field, as_evidence=rise)
+        return Remark("Growth", rise, reason=headline, stated_change=field)
     return Remark("Growth", rise, stated_change=field)
 
 

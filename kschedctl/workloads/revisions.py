@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads.daemon_set import pinned_node
@@ -58,6 +58,18 @@ def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Work
     if not isinstance(deployment, Deployment) or is_paused(deployment):
         return None
     return None if is_same_template(deployment.spec.template, replica_set.spec.template) else deployment
+
+
+def superseding_cron_job(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> CronJob | None:
+    """Return a pod's CronJob if its next Job would have another pod spec than the pod's Job."""
+    owner = pod.metadata.controller
+    job = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name)) if owner else None
+    if not isinstance(job, Job) or (owner := job.metadata.controller) is None:
+        return None
+    cron_job = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    if isinstance(cron_job, CronJob) and cron_job.spec.job_template.spec.template.spec != job.spec.template.spec:
+        return cron_job
+    return None
 
 
 def rolled_back_pods(daemon_set: DaemonSet, live: DaemonSet, pods: Sequence[Pod]) -> list[Pod]:

@@ -50,7 +50,7 @@ NEVER = {
     ("running", "new", "text"),
     [
         ([], pod("p", memory="512m"), "memory 512m, which is almost none"),
-        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "and node n2 is cordoned"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "Only a cordon keeps it off node n2"),
         (
             [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
             pod("p", nodeSelector={HOST: "gpu"}),

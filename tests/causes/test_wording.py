@@ -8,6 +8,8 @@ from kschedctl.causes.symptom import filter_rejection
 from kschedctl.objects.phrases import as_clause
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import patched
 from tests.support.causes import run, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -60,22 +62,25 @@ def test_reason_has_the_real_cause_and_text_adds_only_the_evidence(cluster, repl
     assert cause["text"] == "; ".join([cause["reason"], *map(as_clause, cause["evidence"])])
 
 
-def test_label_that_no_node_has_is_the_cause_and_other_requirements_are_asides():
+def test_label_that_no_node_has_is_the_cause_and_other_requirements_are_left_to_the_table():
     rule = {"key": "generation", "operator": "Gt", "values": ["5"]}
     required = {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
     web = m.deployment("web", 2, m.pod_spec(100, nodeSelector={"kubernetes.io/hostname": "a1"}, affinity=affinity))
 
     cause = run("simulate", NODES, web, flags=("-o", "json", "--no-fixes")).report["blocked"][0]["cause"]
-    default, wide = (
-        " ".join(run("simulate", NODES, web, flags=("--no-fixes", *flags)).stdout.split())
-        for flags in ((), ("-o", "wide"))
-    )
 
-    (aside,) = cause["asides"]
-    assert "its node affinity asks for generation > 5, but no node has that label" in default
-    assert "nodeSelector" in aside
-    assert (aside in cause["evidence"], aside in wide, aside in default) == (True, True, False)
+    assert cause["reason"] == "its node affinity asks for generation > 5, but no node has that label"
+    assert cause["evidence"] == []
+
+
+def test_selector_labels_on_different_nodes_are_one_conflict():
+    web = m.deployment("web", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "a1", m.ZONE: "b"}))
+    nodes = [m.node("a1", "a"), m.node("b1", "b")]
+
+    cause = run("simulate", nodes, web, flags=("-o", "json", "--no-fixes")).report["blocked"][0]["cause"]
+
+    assert cause["reason"].startswith("no node satisfies both")
 
 
 @pytest.mark.parametrize("command", ["explain", "gate"])
@@ -93,3 +98,32 @@ def test_default_request_is_overridden_with_one_that_fits_all_replicas(command):
     fix = report["fixes"][0]
     assert "LimitRange sizes" in report["blocked"][0]["cause"]["reason"]
     assert (fix["proof"], fix["changes"][0]["patch"][0]["value"]) == ("passes", {"requests": {"cpu": "1"}})
+
+
+@pytest.mark.parametrize("has_class", [True, False])
+def test_advice_names_an_existing_storage_class_only_if_there_is_one(has_class):
+    cluster = [*NODES, s.pvc("data", storageClassName="archive"), *[m.storage_class()] * has_class]
+
+    report = run("explain", cluster, m.pod("app", s.with_pvc("data")), flags=("-o", "json", "--no-fixes")).report
+
+    assert ("existing class" in report["blocked"][0]["cause"]["nextStep"]) is has_class
+
+
+@pytest.mark.parametrize(
+    ("spec", "label"),
+    [
+        ({"taints": [m.POOL_TAINT]}, "taint"),
+        (
+            {"unschedulable": True, "taints": [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]},
+            "cordon",
+        ),
+    ],
+)
+def test_changed_node_field_has_a_name_for_sentences(spec, label):
+    deployment, replica_set = s.deployment("web", 2)
+    pods = [s.pod("web-abc-1", replica_set), s.unschedulable("web-abc-2", replica_set)]
+    cluster = [patched(s.node("a1"), spec=spec), deployment, replica_set, *pods]
+
+    report = run("explain", cluster, flags=("-o", "json", "--no-fixes")).report
+
+    assert report["blocked"][0]["cause"]["settings"][0]["label"] == label

@@ -36,9 +36,9 @@ _DECLARE_LABELS: Final = (
 _AWS_LABEL_TAG: Final = " (on AWS, as the tag k8s.io/cluster-autoscaler/node-template/label/KEY=VALUE)"
 _OTHER_CLOUDS: Final = ("cloud.google.com/", "kubernetes.azure.com/")
 """The prefixes of node labels that show that a group is not on AWS."""
-_DECLARE_STORAGE: Final = (
-    "Declare a node's allocatable ephemeral-storage in the template of node group {} (on AWS, as the tag "
-    "k8s.io/cluster-autoscaler/node-template/resources/ephemeral-storage) and in --node-groups"
+_DECLARE_RESOURCE: Final = (
+    "Declare a node's allocatable {resource} in the template of node group {group} (on AWS, as the tag "
+    "k8s.io/cluster-autoscaler/node-template/resources/{resource}) and in --node-groups"
 )
 _MAX_NODES_MESSAGE: Final = "max total nodes in cluster reached"
 _UNEXPLAINED: Final = Status(Code.UNSCHEDULABLE, ())
@@ -123,13 +123,16 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             and any(taint.effect == "NoSchedule" for taint in self.best_fit.template.node.spec.taints)
         )
 
-    def _lacks_only_storage(self, pod_class: int) -> bool:
-        """Return whether an empty group's template omits ephemeral-storage, which every real node has."""
-        return (
-            not self.group.loaded_size
-            and self.filter_reasons(pod_class) == [f"Insufficient {EPHEMERAL_STORAGE}"]
-            and EPHEMERAL_STORAGE not in self.best_fit.template.node.status.allocatable
-        )
+    def _undeclared_resource(self, pod_class: int) -> str:
+        """Return the only resource that an empty group's template lacks for a class, if real nodes should have it.
+
+        Every node has ephemeral-storage, and a taint that is named after a resource marks the nodes with it.
+        """
+        if self.group.loaded_size or not (reasons := self.filter_reasons(pod_class)):
+            return ""
+        node = self.best_fit.template.node
+        expected = {EPHEMERAL_STORAGE, *(taint.key for taint in node.spec.taints)}.difference(node.status.allocatable)
+        return next((resource for resource in expected if reasons == [f"Insufficient {resource}"]), "")
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
@@ -150,9 +153,9 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             labels = tuple(self.best_fit.template.node.metadata.labels.items())
             is_other_cloud = any(key.startswith(_OTHER_CLOUDS) for key, _ in labels)
             remedy = _DECLARE_LABELS.format(self.group.name, "" if is_other_cloud else _AWS_LABEL_TAG)
-        elif self._lacks_only_storage(pod_class):
-            message = f"it is empty, and its template declares no {EPHEMERAL_STORAGE}"
-            remedy = _DECLARE_STORAGE.format(self.group.name)
+        elif resource := self._undeclared_resource(pod_class):
+            message = f"it is empty, and its template declares no {resource}"
+            remedy = _DECLARE_RESOURCE.format(resource=resource, group=self.group.name)
         elif message:
             message += ", even on a new node"
             overhead = next((fit.overheads[pod_class] for fit in self.known_fits if fit.overheads), "")

@@ -28,6 +28,7 @@ from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Taint
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import is_similar
@@ -83,8 +84,6 @@ def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
         hint,
         commands=_device_commands(mismatch) if hint else (),
         reason=headline,
-        # A shortage is still reported, unless the headline is about the same resource.
-        covers_symptom=filter_cause.code not in SHORTAGES or filter_cause.key == mismatch.key,
     )
     return cause.with_remarks(remark)
 
@@ -315,7 +314,11 @@ class _MismatchWording:
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
             return f"{subject} is for {_tolerated_text(toleration, str(field))}, but {holder} has the taint {taint}"
         subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
-        return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
+        text = f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
+        tainted_nodes = [node.name for node in self._facts.session.cluster.nodes.objects if taint in node.spec.taints]
+        if has.object and has.object.name in tainted_nodes and tainted_nodes[1:]:
+            text += f", which is also on {plural(len(tainted_nodes) - 1, 'other node')}"
+        return text
 
     def _resource_text(self, has: Setting, holder: str) -> str:
         """Word a resource that a node offers under a similar name, or no longer offers. Otherwise, say nothing."""

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from msgspec.structs import replace
-
 from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import Origin
 from kschedctl.causes.last_resorts import NODES_OF_VOLUME
@@ -62,7 +60,8 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         """See `FilterRejection.symptom_text`."""
         if self._fails_alone:
             return super().symptom_text()
-        if not all(origin.demand for origin in self._origins):
+        are_own_rules = not any(origin.owner or origin.is_on_one_host for origin in self._origins)
+        if are_own_rules or not all(origin.demand for origin in self._origins):
             return self._conflict_text
         first, *others = self.limit_origins
         if first.bound_claim and not (first.is_on_one_host or others or self.is_split):
@@ -77,12 +76,9 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         """See `BlockCause.details`."""
         if self._fails_alone:
             yield from self.origin.remarks
-            yield from (replace(remark, is_aside=True) for remark in (*self._selection_remarks(), *self.surroundings))
             return
-        if any(origin.bound_claim for origin in self._origins):
+        if not self.lead and any(origin.bound_claim for origin in self._origins):
             yield Remark("Contradiction", "a bound volume cannot move to other nodes")
-        elif self.symptom_text() != self._conflict_text:
-            yield Remark("Contradiction", "no node satisfies both")
         yield from (remark for origin in self._origins for remark in origin.remarks)
         yield from self.surroundings
         if self.is_split:

@@ -53,7 +53,7 @@ def faulty_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         names = [
             name for name in fault.nodes if name not in unusable_after_repair and not _was_in_service(name, attempt)
         ]
-        capacities = {name: _capacity_when_emptied(name, attempt) for name in names}
+        capacities = {name: capacity_when_emptied(name, attempt) for name in names}
         useful_names = [name for name in names if capacities[name] > 0]
         if useful_names:
             is_cause = 2 * sum(capacities.values()) > _missing_pod_count(attempt)
@@ -95,7 +95,7 @@ def _was_in_service(node_name: str, attempt: FailedAttempt) -> bool:
     return node is None or is_in_service(node)
 
 
-def _capacity_when_emptied(node_name: str, attempt: FailedAttempt) -> int:
+def capacity_when_emptied(node_name: str, attempt: FailedAttempt) -> int:
     """Count the copies of the pod that fit on a node with only its DaemonSet pods and static pods."""
     cluster = attempt.cluster
     row = cluster.nodes.row_of[node_name]
@@ -142,24 +142,13 @@ def removed_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     yield Remark("RemovedNodes", "", reason=reason)
 
 
-def reserved_matches(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield at most one remark about nodes that would take the pod if the pod tolerated their taint.
-
-    If the pod's own nodes have no matching PV and the tainted nodes have one, the taint becomes the headline.
-    Otherwise, the remark only mentions nodes that are reserved for other pods (`bystanders`).
-    """
-    main = attempt.main
-    needs_volume = main.cause.code == CauseCode.NO_MATCHING_VOLUME and attempt.nodes == attempt.eligible_nodes
-    if not (needs_volume or attempt.origins.bystanders):
+def reserved_volume(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield a headline if the pod's own nodes have no matching PV, and only a taint keeps it off nodes with one."""
+    cause = attempt.main.cause
+    if cause.code != CauseCode.NO_MATCHING_VOLUME or attempt.nodes != attempt.eligible_nodes:
         return
-    for taint_reason in (reason for reason in attempt.reasons if reason.is_lasting_taint and reason is not main):
-        if not (names := only_rejected_by(taint_reason, attempt.reasons)):
-            continue
-        nodes = NamedNodes(names)
-        key = taint_reason.cause.key
-        if needs_volume:
-            reason = f"the PV that matches PVC {main.cause.name} is on {nodes}, whose taint {key} it does not tolerate"
-            yield Remark("ReservedVolume", "", reason=reason, covers_symptom=True)
-        elif attempt.origins.bystanders.issuperset(names):
-            yield Remark("IdleNodes", f'the taint "{key}" reserves {nodes} for other pods')
-        return
+    for reason in attempt.reasons:
+        if reason.is_lasting_taint and (names := only_rejected_by(reason, attempt.reasons)):
+            place = f"{NamedNodes(names)}, whose taint {reason.cause.key} it does not tolerate"
+            yield Remark("ReservedVolume", "", reason=f"the PV that matches PVC {cause.name} is on {place}")
+            return

@@ -37,14 +37,14 @@ from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.reasons import ReasonGroup, only_rejected_by
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.symptom import filter_rejection
-from kschedctl.causes.volumes.claims import bound_volume_affinity
+from kschedctl.causes.volumes.claims import bound_volume_affinity, plugin_without_driver
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import NOT_READY_TAINT
+from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
@@ -66,28 +66,39 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
 
     `need` says what the nodes lack, and `provider` is the DaemonSet's namespace/name. If `names_fault` is false,
     the DaemonSet may be right to skip the existing nodes, because nodes with the hardware may not exist yet.
+    The fault is then only a guess, and `symptom` has the filter's own words for the headline.
     """
 
     need: str
     provider: str
     fault: DaemonSetFault
+    symptom: str = ""
 
     def text(self) -> str:
         """See `BlockCause.text`."""
         link = "because" if self.names_fault else "and"
-        return f"{self.need}, {link} DaemonSet {self.provider.partition('/')[2]} {self.fault.state}"
+        return self.symptom or f"{self.need}, {link} {self._agent_state}"
+
+    @property
+    def _agent_state(self) -> str:
+        return f"DaemonSet {self.provider.partition('/')[2]} {self.fault.state}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        return (Remark("NodeAgent", fact) for fact in self.fault.facts)
+        if self.symptom:
+            yield Remark("NodeAgent", f"if those nodes should have it, the cause may be that {self._agent_state}")
+        yield from (Remark("NodeAgent", fact) for fact in self.fault.facts)
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
+        if self.symptom:
+            return self.need
         return f"{self.need}, and DaemonSet {self.fault.agent.full_name} has no ready pod on the pod's nodes"
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        if self.names_fault:
+        needs_no_hardware = self.code == CauseCode.VOLUME_TOPOLOGY and not self.fault.field
+        if self.names_fault or needs_no_hardware:
             return self.fault.hint
         if self.fault.field:
             return f"Add a node that has it. If an existing node should have it, {lower_first(self.fault.hint)}"
@@ -128,10 +139,14 @@ def missing_agent(facts: PodFacts) -> AgentFault | None:
         if not nodes:
             return None
     fault = _agent_fault(facts.session.cluster, facts.demands, facts.main, nodes)
-    # An agent is right to skip the existing nodes if the pod's own nodes are yet to come from an empty pool.
+    if fault is None or fault.names_fault or not fault.field:
+        return fault
+    # An agent is right to skip these nodes if the pod's own are yet to come, or a volume keeps the pod off them.
     awaits_pool = facts.pools.own or facts.pools.near or facts.pools.unknown
-    may_skip_nodes_on_purpose = fault and not fault.names_fault and fault.field
-    return None if may_skip_nodes_on_purpose and awaits_pool else fault
+    volumes = (limit for limit in facts.narrowing.limits if limit.cause.code == CauseCode.VOLUME_TOPOLOGY)
+    if awaits_pool or any(only_rejected_by(volume, facts.reasons) for volume in volumes):
+        return None
+    return replace(fault, symptom=facts.symptom.text())
 
 
 def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
@@ -142,10 +157,7 @@ def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
         nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
         demands = node_demands(attempt.decision.pod.pod, attempt.cluster.objects.find)
         if nodes and (cause := _agent_fault(attempt.cluster, demands, reason, nodes)):
-            facts_on_other_nodes = filter_rejection(attempt.reasons, attempt.origins).facts_after("on the other nodes")
-            return cause.with_remarks(
-                Remark("IdleNodes", f"the pod would otherwise fit on {nodes_text(nodes)}"), *facts_on_other_nodes
-            )
+            return cause.with_remarks(Remark("IdleNodes", f"the pod would otherwise fit on {nodes_text(nodes)}"))
     return None
 
 
@@ -174,7 +186,7 @@ def _agent_fault(
         fault = faults[0] if faults else None
         if fault is None or not all(faults):
             continue
-        is_certain = bool(reserved_nodes) or always_needs_agent or fault.is_certain
+        is_certain = _are_meant_for_agent(reserved_nodes, reason, fault) or always_needs_agent or fault.is_certain
         ruled_out = {FixKind.NODE_REPAIR if lacks_network else FixKind.DEVICE_PLUGIN}
         if is_certain:
             ruled_out |= {*NODE_CHANGES, FixKind.TOLERATION}
@@ -189,6 +201,18 @@ def _agent_fault(
             fault=fault,
         )
     return None
+
+
+def _are_meant_for_agent(reserved_nodes: Sequence[Node], reason: ReasonGroup, fault: DaemonSetFault) -> bool:
+    """Return whether the nodes whose taints the pod tolerates by name show that the agent should work there.
+
+    A taint such as `spot` says nothing about hardware, so a device plugin's selector may be right to skip its nodes.
+    """
+    is_skipped_by_selector = bool(fault.field) and fault.repair is None
+    if is_skipped_by_selector and reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+        taints = (str(taint) for node in reserved_nodes for taint in node.spec.taints)
+        return any(names_accelerator(taint) or reason.cause.key in taint for taint in taints)
+    return bool(reserved_nodes)
 
 
 def _unmet_needs(
@@ -209,6 +233,8 @@ def _unmet_needs(
         for label in missing_label_keys(pod_spec, nodes):
             yield _Need(f"its nodes lack label {label}", label_providers(cluster, label))
     elif code == CauseCode.VOLUME_TOPOLOGY:
+        if plugin := plugin_without_driver(reason.cause, cluster.objects, nodes):
+            yield _Need(f"its nodes lack CSI driver {plugin.driver}", csi_agents(cluster, plugin.driver))
         required = bound_volume_affinity(reason.cause, cluster.objects)
         for term in required.node_selector_terms if required else ():
             for expression in term.match_expressions:

@@ -4,7 +4,7 @@ For example, a pod selects pool=batch, and those nodes are full. An empty node h
 only counts that node as a mismatch, but `near_nodes` names the label as the likely mistake.
 
 The `*_origin` functions say where a requirement comes from and how to word it. Callers use only the first `Origin`
-that such a function yields. A `Remark` adds one fact to a diagnosis, and its `reason` becomes the headline.
+that such a function yields. A `Remark` adds one fact to a diagnosis, and its `reason` offers a headline.
 """
 
 from __future__ import annotations
@@ -22,9 +22,7 @@ from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
 from kschedctl.causes.inherited import inherited_field
 from kschedctl.causes.naming import (
-    USABLE,
     NamedNodes,
-    alternatives,
     found_label,
     kubectl_command,
     requirement_text,
@@ -38,7 +36,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_with_parents, pointer, to_document
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
-from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.objects.phrases import nodes_phrase
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.similar_names import closest_name
@@ -58,7 +56,6 @@ _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select
 """The advice for a pod that selects one node by its hostname."""
 _SELECTOR_OFF: Final = "That turns the default selector off for all its new pods"
 _MAX_QUOTE_LENGTH: Final = 200
-_NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 _FIXES_THAT_HIDE_MISLABELING: Final = frozenset(
     {FixKind.NEW_NODE, FixKind.REQUEST, FixKind.SCALE_DOWN, FixKind.SELECTOR_DROP, FixKind.PRIORITY, FixKind.UNCORDON}
 )
@@ -177,15 +174,10 @@ class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
     names_fault: bool = True
     effect: str
     taint: Taint
-    nodes: list[str]
 
     def text(self) -> str:
         """See `BlockCause.text`."""
         return f"its toleration for {self.taint.key} has effect {self.effect}, but the taint has {self.taint.effect}"
-
-    def details(self) -> Iterator[Remark]:
-        """See `BlockCause.details`."""
-        yield Remark("IdleNodes", f"only the taint {self.taint} keeps it off {NamedNodes(self.nodes)}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -200,7 +192,7 @@ def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
             continue
         key = reason.cause.key
         suspects = [toleration for toleration in tolerations if toleration.key == key and toleration.effect]
-        if not suspects or _is_never_spare(reason):
+        if not suspects or is_status_taint(key) or is_system_taint(key):
             continue
         # A toleration without an effect matches every effect.
         corrected = [*tolerations, *(replace(toleration, effect="") for toleration in suspects)]
@@ -210,11 +202,10 @@ def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
             if hard_taints and all(is_tolerated(corrected, taint) for taint in hard_taints):
                 taints_by_fitting_node[name] = hard_taints
         if taints_by_fitting_node:
-            names = list(taints_by_fitting_node)
-            taints = taints_by_fitting_node[names[0]]
+            taints = next(iter(taints_by_fitting_node.values()))
             taint = next((taint for taint in taints if taint.key == key), taints[0])
             after_hint = attempt.origins.after_template_change
-            return WrongEffect(effect=suspects[0].effect, taint=taint, nodes=names, after_hint=after_hint)
+            return WrongEffect(effect=suspects[0].effect, taint=taint, after_hint=after_hint)
     return None
 
 
@@ -258,85 +249,45 @@ def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
         f"{subject.are} NotReady with {report}",
         hint="Install or repair the cluster's network plugin (CNI). A new node would be NotReady too",
         reason=subject.lack("a working network plugin"),
-        covers_symptom=True,
     )
 
 
-def labels_of_own_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield a remark with the values that the pod's nodes have for a label on which the pod's selector fails.
-
-    The remark applies only if another requirement, such as a volume's zone, limits the pod to these nodes.
-    """
-    key = attempt.main.cause.key
-    if attempt.main.cause.code not in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) or key == HOSTNAME:
-        return
-    nodes = [name for name in attempt.nodes if key in attempt.node(name).metadata.labels]
-    if attempt.origins.scope and (values := sorted({attempt.node(name).metadata.labels[key] for name in nodes})):
-        is_whole_scope = attempt.origins.scope != USABLE and len(nodes) == len(attempt.nodes)
-        subject = NamedNodes(nodes, attempt.origins.scope if is_whole_scope else None)
-        yield Remark("NodeLabels", f"{subject.have} {key}={alternatives(values)}", is_aside=True)
-
-
 def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield at most one remark about nodes that only a cordon, a label or a taint keeps the pod off."""
+    """Yield at most one remark about nodes that only a cordon or a label keeps the pod off."""
     if not attempt.origins.daemon_set:
         yield from islice(_near_node_remarks(attempt), 1)
 
 
 def _near_node_remarks(attempt: FailedAttempt) -> Iterator[Remark]:
-    """Yield a remark for each group of nodes that fails just one check, the likeliest oversight first.
-
-    Empty nodes, cordons and misspelled labels suggest an oversight. Busy nodes that the pod does not select probably
-    belong to another pool. The largest such pool comes last, and only for a drain or an unexplained shortage.
-    """
-    busy_pools = list[tuple[int, Remark]]()
+    """Yield advice for each group of nodes that fails just one check, the likeliest oversight first."""
     main = attempt.main
     for reason, fitting in _nodes_by_only_reason(attempt):
         code = reason.cause.code
         idle = [node for node in fitting if _is_idle(node, attempt)]
-        requirement = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "node affinity"
         if code == CauseCode.NODE_SELECTOR:
             yield from _mislabeling_remark(reason, fitting, idle, attempt)
         if reason is main or attempt.origins.bystanders.issuperset(fitting):
             continue
         if code == CauseCode.CORDONED:
             yield _cordon_remark(fitting, idle)
-        elif idle and code == CauseCode.UNTOLERATED_TAINT:
-            yield Remark(
-                "IdleNodes", f'the taint "{reason.cause.key}" reserves {_empty_nodes_text(idle)} for other pods'
-            )
-        elif idle:
-            yield Remark(
-                "IdleNodes", f"only {requirement} keeps it off {_empty_nodes_text(idle)}", requirement=requirement
-            )
-        elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
-            text = f"the {requirement} rules out {plural(len(fitting), 'other node')} with enough free capacity"
-            hint = f"Change {requirement} to allow nodes that stay, before draining" if attempt.is_drained else ""
-            busy_pools.append((len(fitting), Remark("OtherPool", text, hint, requirement=requirement)))
-    if busy_pools and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
-        _, largest_pool_remark = max(busy_pools, key=lambda size_and_remark: size_and_remark[0])
-        yield largest_pool_remark
+        elif attempt.is_drained and not idle:
+            requirement = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "node affinity"
+            yield Remark("OtherPool", "", f"Change {requirement} to allow nodes that stay, before draining")
 
 
 def _nodes_by_only_reason(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
-    """Yield each cordon, selector or taint reason with the names of the nodes that have no other reason.
+    """Yield each cordon or selector reason with the names of the nodes that have no other reason.
 
     Nodes that the simulation drains are left out. So is a selector on the hostname, which excludes nodes on purpose.
     """
     failure_counts = Counter(node for reason in attempt.reasons for node in reason.nodes)
-    for code in (CauseCode.CORDONED, *_NODE_CHECKS):
+    for code in (CauseCode.CORDONED, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for reason in attempt.reasons:
             if reason.cause.code != code or reason.cause.key == HOSTNAME:
                 continue
             fitting = [node for node in reason.nodes if failure_counts[node] == 1 and not attempt.is_departing(node)]
-            if fitting and not _is_never_spare(reason):
+            if fitting:
                 yield reason, fitting
-
-
-def _is_never_spare(reason: ReasonGroup) -> bool:
-    """Return whether a taint shows that nodes are no spare capacity, however empty they are."""
-    key = reason.cause.key
-    return reason.cause.code == CauseCode.UNTOLERATED_TAINT and (is_status_taint(key) or is_system_taint(key))
 
 
 def _is_idle(node_name: str, attempt: FailedAttempt) -> bool:
@@ -352,18 +303,13 @@ def _is_idle(node_name: str, attempt: FailedAttempt) -> bool:
     return True
 
 
-def _empty_nodes_text(nodes: Sequence[str]) -> str:
-    return f"{len(nodes)} empty nodes such as {nodes[0]}" if nodes[1:] else f"the empty node {nodes[0]}"
-
-
 def _cordon_remark(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
     """Say that only a cordon keeps the pod off `nodes`. Advise uncordoning only the empty ones, which are `idle`."""
     return Remark(
         "CordonedNodes",
-        f"only a cordon keeps it off {_empty_nodes_text(idle) if idle else NamedNodes(nodes)}",
+        f"only a cordon keeps it off {NamedNodes(idle or nodes)}",
         f"Uncordon {nodes_phrase(idle)}, unless maintenance is still going on" if idle else "",
         commands=(kubectl_command("uncordon", *idle),) if idle else (),
-        headline_clause=f"{NamedNodes(nodes).are} cordoned",
     )
 
 
@@ -399,11 +345,9 @@ def _mislabeling_remark(
         actual_text = actual_key
     yield Remark(
         "MislabeledNodes",
-        f"only that label keeps it off {_empty_nodes_text(nodes)}" if set(idle_nodes).issuperset(nodes) else "",
+        "",
         hint=f"Set {key}={value} on {subject} and in the node pool's labels, or change the nodeSelector to {label}",
         reason=f"{demand}, but {subject.have} {actual_text}",
-        covers_symptom=reason is attempt.main,
-        is_detail=reason is attempt.main,
     )
 
 

@@ -79,7 +79,6 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "",
         f"Get the pods of {names} running first",
         reason=reason,
-        covers_symptom=not has_bound_match,
         workloads=workloads,
         candidates=tuple(candidates),
     )

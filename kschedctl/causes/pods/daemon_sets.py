@@ -15,6 +15,7 @@ from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable, pods_by_owner
 from kschedctl.causes.filter_wording import placeholders, shortage_clause, wording_of
 from kschedctl.causes.naming import NamedNodes, listed, titles
+from kschedctl.causes.nodes.missing_nodes import capacity_when_emptied
 from kschedctl.causes.reasons import SHORTAGES, PodObstacle, ReasonGroup
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.objects.apps import DaemonSet
@@ -135,6 +136,8 @@ def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:
     pod = attempt.decision.pod
     if not attempt.origins.daemon_set or attempt.main.cause.code not in SHORTAGES or attempt.main.too_large:
         return
+    if not capacity_when_emptied(attempt.nodes[0], attempt):
+        return  # Preempting every pod that could move would not help.
     other_priorities = [record.priority for record in attempt.pods_on(attempt.nodes) if is_movable(record)]
     # Any other priority was chosen on purpose.
     if pod.priority == 0 and other_priorities and min(other_priorities) >= pod.priority:
@@ -193,6 +196,4 @@ def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
     reason = f"its host port {taken_port} is taken by {titles(sorted(pods_by_owner(holders, cluster)))} on {nodes}"
     # Merging the causes of several pods drops the origin, so the origin's hint and facts are copied into remarks.
     hint = cause.origin.hint
-    return cause.with_remarks(
-        Remark("PortHolder", "", hint, reason=reason, covers_symptom=True), *cause.origin.remarks
-    )
+    return cause.with_remarks(Remark("PortHolder", "", hint, reason=reason), *cause.origin.remarks)

@@ -53,9 +53,8 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        jobs = f"{len(self.amounts)} partly started {'jobs' if self.is_certain else 'Jobs'}"
-        state = "are in a deadlock" if self.is_certain else "may be in a deadlock"
-        return f"{jobs} {state}, each using {self.resource} that the others' pending pods need"
+        state = "jobs are in a deadlock, each using" if self.is_certain else "Jobs each use"
+        return f"{len(self.amounts)} partly started {state} {self.resource} that the others' pending pods need"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
@@ -66,7 +65,7 @@ class JobDeadlock(BlockCause, frozen=True, kw_only=True):
         condition = (
             "none can finish without its pending pods, so"
             if self.is_certain
-            else "if a Job needs all its pods at once,"
+            else "if a Job needs all its pods at once, this is a deadlock, and"
         )
         yield Remark("Deadlock", f"{condition} waiting frees nothing")
 

@@ -4,7 +4,7 @@ For example, kube-scheduler says that the nodes in zones a and b violate a sprea
 the next pod must go to zone c, where too little cpu is free.
 
 A "domain" is one value of a topology key, such as one zone. `attempt.main` is the main reason for which the pod's
-nodes reject it. Most functions yield a `Remark` only if they apply. A remark's `reason` becomes the headline.
+nodes reject it. Most functions yield a `Remark` only if they apply. A remark's `reason` offers a headline.
 """
 
 from __future__ import annotations
@@ -76,10 +76,6 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
             f"its anti-affinity needs a different {noun} for each of {self.needed} replicas, "
             f"but its nodes span only {len(self.values)}"
         )
-
-    def details(self) -> Iterator[Remark]:
-        """See `BlockCause.details`."""
-        yield Remark("Domains", f"the nodes it can use have {self.topology_key}={alternatives(self.values)}")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -181,7 +177,7 @@ def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
             reason for reason in attempt.reasons if reason.cause != cause and not nodes.isdisjoint(reason.nodes)
         ]
         if obstacles:
-            yield _skew_remark(spread, domains, obstacles, attempt)
+            yield _skew_remark(domains, obstacles, attempt)
 
 
 def _emptiest_domains_and_nodes(spread: HardConstraintCounts, attempt: FailedAttempt) -> tuple[list[str], set[str]]:
@@ -196,30 +192,18 @@ def _emptiest_domains_and_nodes(spread: HardConstraintCounts, attempt: FailedAtt
     return domains, {node_names[row] for row in rows if row < len(node_names)}
 
 
-def _skew_remark(
-    spread: HardConstraintCounts, emptiest: list[str], obstacles: list[ReasonGroup], attempt: FailedAttempt
-) -> Remark:
-    """Word the `obstacles` in the `emptiest` domains, and show that even the next best domain would exceed maxSkew."""
-    column = spread.constraint.column
-    rejected_rows = [attempt.cluster.nodes.row_of[node] for node in attempt.nodes]
-    rejected_domain_indexes = column.codes[rejected_rows]
-    next_best_index = rejected_domain_indexes[spread.counts[rejected_domain_indexes].argmin()]
-    next_best = domain_name(column.values[next_best_index])
-
+def _skew_remark(emptiest: list[str], obstacles: list[ReasonGroup], attempt: FailedAttempt) -> Remark:
+    """Word the `obstacles` in the `emptiest` domains."""
     noun = domain_noun(attempt.main.cause.key)
     place = f"{noun}s {listed(emptiest, 2)}" if len(emptiest) > 1 else f"{noun} {emptiest[0]}"
-    verb = "each have" if len(emptiest) > 1 else "has"
     preposition = "on" if noun == "node" else "in"
-    tally = f"{place} {verb} {plural(spread.minimum, 'matching pod')}"
     problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
     if len(problems) > 1 and all(reason.cause.code == CauseCode.UNTOLERATED_TAINT for reason in obstacles):
         problems = ["whose taints it does not tolerate"]
     return Remark(
         "EmptiestDomain",
-        f"{tally} and {next_best} has {spread.counts[next_best_index]}, "
-        f"so one more {preposition} {next_best} would exceed maxSkew {spread.constraint.max_skew}",
+        "",
         reason=f"its spread constraint needs the next pod {preposition} {place}, {' or '.join(problems[:2])}",
-        covers_symptom=True,
     )
 
 
@@ -278,7 +262,6 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
         hint=f"Add {plural(replicas - node_count, 'node')} like {attempt.nodes[0]}",
         candidates=tuple(_fewer_replicas(attempt, node_count)),
         reason=f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes_text}",
-        covers_symptom=True,
     )
 
 
@@ -349,7 +332,6 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
             f"that podAntiAffinity selects this pod by its label {labels_text}" if labels_text else "",
             f"Add a node, or narrow the podAntiAffinity of {names} if it is not meant for this pod",
             reason=f"the anti-affinity of {names} keeps it off {nodes}",
-            covers_symptom=True,
         )
 
 
@@ -370,7 +352,6 @@ def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
             "Keep one podAffinity term and make the others preferred, or give one pod the labels of all terms",
             reason=f"its pod affinity needs one pod that matches its {len(terms)} terms together, "
             "but only different pods match them",
-            covers_symptom=True,
             last_resorts=(NEXT_TO_ONE_POD,),
         )
 
@@ -413,6 +394,5 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
                 f"Add {names} to the namespaces of the podAffinity term",
                 reason=selector_mismatch
                 or f"its pod affinity does not search namespace {names}, where the matching pods run",
-                covers_symptom=True,
             )
             return

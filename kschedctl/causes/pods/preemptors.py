@@ -70,7 +70,7 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
             "/resources/" in setting.path or setting.path.endswith(_PRIORITY_CLASS_PATH)
             for setting in self.preemption.settings
         )
-        yield Remark("PreemptorConflict", self.preemption.conflict, is_detail=is_obvious)
+        yield Remark("PreemptorConflict", self.preemption.conflict, is_aside=is_obvious)
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""

@@ -30,7 +30,8 @@ _OBSTACLES: Final = {
 }
 _HINTS: Final = {
     "size": "Require a larger instance type in {pool}, or lower the requests",
-    "resource": "Check the instance type and the device plugin of the nodes of {pool}",
+    "resource": "Check the instance type and the device plugin of {node}. If other such nodes of {pool} work, "
+    "replace this one",
     "port": "Remove the pod's hostPort, or use another one",
     "taint": "Remove that taint from new nodes of {pool}. If it is intended, declare it there for the autoscaler",
     "startup": "Check the agent that should remove that taint from new nodes of {pool}",
@@ -57,7 +58,8 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         yield Remark("UnusableNode", f"the pod does not fit on {self.node.name}, because {self.node.text}")
-        yield Remark("NoScaleUp", "waiting for another such node does not help")
+        if self.node.obstacle != "resource":  # A device can fail to register on a single node.
+            yield Remark("NoScaleUp", "waiting for another such node does not help")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -69,7 +71,7 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
-        return _HINTS[self.node.obstacle].format(pool=pool_title(self.autoscaler, self.pool))
+        return _HINTS[self.node.obstacle].format(node=self.node.name, pool=pool_title(self.autoscaler, self.pool))
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""

@@ -33,7 +33,6 @@ from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, remove_op, split_pointer
 from kschedctl.objects.karpenter import NodePool
-from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU
@@ -68,7 +67,6 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     rules_out: frozenset[str] = NODE_CHANGES
     reason: NoScaleUpReason
     symptom: BlockCause
-    is_pool_empty: bool = False
     node_pool: NodePool | None = None
 
     def text(self) -> str:
@@ -108,15 +106,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
                     "PoolLimit",
                     f"its limits.{limit.resource} of {maximum} is too low as well, with {limit.used} in use",
                 )
-        symptom_facts = self.symptom.facts()
-        if self.is_pool_empty and self.symptom.code in _SELECTOR_CODES:  # the labels of other pools do not matter
-            yield Remark("EmptyPool", f"{pool_title(reason.autoscaler, reason.pool)} has no nodes yet")
-            yield from (replace(fact, is_aside=True) for fact in symptom_facts)
-            return
-        # The default view shows only one fact about why the pod needs a new node.
-        has_elaboration = len(symptom_facts) > 1 and symptom_facts[1].code == self.symptom.code
-        shown_fact = symptom_facts[1] if has_elaboration else symptom_facts[0]
-        yield from (replace(fact, is_aside=fact is not shown_fact) for fact in symptom_facts)
+        # The table of nodes says why the pod needs a new node.
+        yield from (replace(fact, is_aside=True) for fact in self.symptom.facts())
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -412,9 +403,6 @@ def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     cause = _with_own_pool(cause, facts.pools)
     cause = _with_group_label(cause, facts)
     cause = _too_small_for_new_nodes(cause, facts) or _with_larger_types(cause, facts)
-    if type(cause) is PoolDoesNotGrow and cause.owner and cause.reason in facts.pools.own:
-        used_pools = {node.metadata.labels.get(NODE_POOL) for node in facts.session.cluster.nodes.objects}
-        cause = replace(cause, is_pool_empty=cause.reason.pool not in used_pools)
     if type(cause) is PoolDoesNotGrow:
         cause = replace(cause, node_pool=node_pool(facts, cause.reason))
     return _with_recorded_refusal(cause, facts)
@@ -432,7 +420,7 @@ def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
     declined = "Cluster Autoscaler declined to add a node"
     headline_has_refusal = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
     if headline_has_refusal:
-        return cause.with_remarks(Remark("ScaleUpDeclined", declined, is_detail=True))
+        return cause
 
     quote = f"Cluster Autoscaler reports {event.text}" if event.message else ""
     if NO_GROUP_CONSIDERED.targets(event.message):

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.resources.equal_shares import equal_shares
 from kschedctl.causes.resources.node_setting_fixes import node_setting_fixes
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
@@ -139,9 +140,11 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
     old_amount = deepest_cut.old_amount
     new_amount = deepest_cut.new_amount
     percent = max(1, round(100 * (1 - new_amount / old_amount)))
+    written = written_spec(context.pod, context.session.cluster.objects)
+    is_set = written.resources or any(resource_name in entry.resources.requests for entry in written.all_containers)
     return CandidateStep(
         FixKind.REQUEST,
-        f"Lower the {resource_name} request to {new_requests_text}",
+        f"{'Lower' if is_set else 'Set'} the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
         consequence=f"That is {percent}% less than {amount_phrase(resource_name, old_amount)}, so check actual usage.",

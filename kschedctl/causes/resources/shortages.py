@@ -99,8 +99,9 @@ def _defaulted_request_origins(resource: str, pod: AdmittedPod, objects: ObjectS
     if resource in container.resources.limits:
         if resource.startswith("hugepages-"):  # A request for huge pages cannot be lower than the limit.
             return
+        text = f"container {name} sets resources.limits.{resource}, but no request, so the limit becomes its request"
         yield Origin(
-            remarks=(Remark("DefaultRequest", f"container {name} sets resources.limits.{resource}, but no request"),),
+            remarks=(Remark("DefaultRequest", text),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
             demand="its request defaults to its limit of" if amount == pod_requests(pod.spec).get(resource) else "",
             last_resorts=(REQUEST_BELOW_LIMIT,),

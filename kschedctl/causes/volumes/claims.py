@@ -10,7 +10,7 @@ cluster's nodes, and return it unchanged if they do not apply.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -28,13 +28,16 @@ from kschedctl.causes.volumes.static_binding import (
 from kschedctl.causes.volumes.unusable_claims import missing_claim_origin
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
+from kschedctl.scheduler.volumes.csi_migration import InTreePlugin, in_tree_plugin
+from kschedctl.scheduler.volumes.csi_nodes import CsiNodeColumns
 from kschedctl.scheduler.volumes.near_misses import static_volumes, unfit_fields
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
@@ -253,6 +256,36 @@ def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
         )
     no_node_text = "no node it can use" if bystanders.difference(attempt.main.nodes) else "no node"
     return replace(origin, hint=hint, alternative=hint, clause=f"{origin.demand}, which has {no_node_text}")
+
+
+def plugin_without_driver(cause: Cause, objects: ObjectStore, nodes: Sequence[Node]) -> InTreePlugin | None:
+    """Return the in-tree plugin of a rejected volume, if all `nodes` migrate it to a CSI driver that they lack."""
+    claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
+    volume = trace_claim(claim, objects).volume if claim else None
+    plugin = in_tree_plugin(volume.spec) if volume else None
+    if plugin is None or not plugin.topology_key or any(plugin.topology_key in node.metadata.labels for node in nodes):
+        return None
+    csi_node_by_name = {csi_node.name: csi_node for csi_node in objects.all(CsiNode).values()}
+    csi_nodes = CsiNodeColumns([node.name for node in nodes], csi_node_by_name)
+    lacks_driver = csi_nodes.migrated_nodes(plugin).all() and not csi_nodes.nodes_with_driver(plugin.driver).any()
+    return plugin if lacks_driver else None
+
+
+def with_migrated_volume(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Blame the missing CSI driver of an in-tree PV, whose zone the scheduler looks up in that driver's node label."""
+    if not origin.bound_claim:
+        return origin
+    plugin = plugin_without_driver(attempt.main.cause, attempt.cluster.objects, list(map(attempt.node, attempt.nodes)))
+    if plugin is None:
+        return origin
+    text = f"CSI migration makes its in-tree PV ask for that driver's node label {plugin.topology_key}"
+    return replace(
+        origin,
+        clause=f"PVC {attempt.main.cause.name} needs CSI driver {plugin.driver}, which its nodes have not registered",
+        remarks=(Remark("MigratedVolume", text),),
+        hint=f"Install CSI driver {plugin.driver}, and check again once its pods run on the nodes",
+        commands=(kubectl_command("get", "csinodes"),),
+    )
 
 
 def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:

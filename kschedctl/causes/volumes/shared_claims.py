@@ -38,7 +38,6 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
         claim: The name of the PVC.
         user: The other workload.
         place: The nodes that can reach the volume.
-        obstacle: Why this pod cannot run there, as a clause.
         colocation: The change that runs this pod on the nodes of the other workload, if there is one.
     """
 
@@ -48,7 +47,6 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
     claim: str
     user: WorkloadKey
     place: str
-    obstacle: str
     colocation: CandidateStep | None = None
 
     def text(self) -> str:
@@ -57,7 +55,6 @@ class SharedClaim(ComparisonCause, frozen=True, kw_only=True):
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        yield Remark("Selection", self.obstacle)
         yield Remark("SharedClaim", f"recreating the PVC would lose the data of {title(self.user)}")
 
     def hint(self) -> str:
@@ -86,10 +83,6 @@ def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
     for claim_rejection, other_pod, node in _uses_by_other_workloads(attempt):
         if node not in main.nodes:
             continue
-        if demand := attempt.origin.demand:
-            obstacle = f"{demand}, which rules out {node}"
-        else:
-            obstacle = attempt.origins.observed.get(main.cause) or f"node {node} has no {main.cause.key}"
         volume_origin = attempt.origins.by_cause.get(claim_rejection, Origin())
         return SharedClaim(
             code=main.cause.code,
@@ -100,7 +93,6 @@ def shared_claim(attempt: FailedAttempt) -> SharedClaim | None:
             place=f"nodes {volume_origin.scope}"
             if volume_origin.scope and not volume_origin.is_on_one_host
             else f"node {node}",
-            obstacle=obstacle,
             colocation=_colocation_step(attempt, other_pod),
         )
     return None

@@ -23,7 +23,7 @@ from kschedctl.causes.volumes.static_binding import (
 )
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name
@@ -120,7 +120,7 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
             if class_name
             else "has no StorageClass and no matching PV"
         )
-        hint = f"Recreate {subject} with the storageClassName of an existing class, or create a PV that matches it"
+        hint = f"{_class_advice(claim, objects)}, or create a PV that matches it"
         if missing_default := missing_default_texts(claim, objects):
             problem = f"sets no storageClassName, and {missing_default.clause}"
             hint = missing_default.hint
@@ -148,6 +148,16 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
                 hint=f"Check that {storage_class.provisioner} is running, and read the Events of the PVC",
                 commands=(kubectl_command("describe", "pvc", claim.name, namespace=claim.namespace),),
             )
+
+
+def _class_advice(claim: PersistentVolumeClaim, objects: ObjectStore) -> str:
+    """Say how a PVC gets a StorageClass. Its class cannot be edited, but an unset one takes a later default."""
+    if not objects.has_any(StorageClass) and claim.spec.storage_class_name != "":
+        class_name = claim_class_name(claim)
+        missing_class = f"StorageClass {class_name}" if class_name else "a default StorageClass"
+        return f"Install a provisioner and {missing_class} for PVC {claim.name} (the input has no class at all)"
+    verb = "Recreate" if claim.metadata.creation_timestamp or claim.status.phase else "Create"
+    return f"{verb} PVC {claim.name} with the storageClassName of an existing class"
 
 
 def _ignored_template_remarks(
