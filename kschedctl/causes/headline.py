@@ -41,10 +41,10 @@ HEADLINE_CODES: Final = (
     "EmptiestDomain",
     "SharedFault",
 )
-"""The codes of the remarks that may offer a headline. The one that explains the most is first."""
+"""The codes of the remarks that offer a headline. The one that explains the most is first, and any other is last."""
 
 
 def choose_headline(remarks: Iterable[Remark]) -> Remark | None:
     """Return the remark with the best headline, regardless of when it was found, or None if none offers one."""
     offer_by_code = {remark.code: remark for remark in remarks if remark.reason}
-    return next((offer_by_code[code] for code in HEADLINE_CODES if code in offer_by_code), None)
+    return next((offer_by_code[code] for code in (*HEADLINE_CODES, *offer_by_code) if code in offer_by_code), None)

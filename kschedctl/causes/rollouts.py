@@ -162,7 +162,6 @@ def with_old_job(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "OldTemplate",
         "a pod from the CronJob's current template fits",
         f"Delete Job {job.name}, which gives up that run",
-        commands=(kubectl_command("delete", "job", job.name, namespace=facts.pod.namespace),),
         reason=f"Job {job.name} keeps an old template, with which {cause.text()}",
     )
     return replace(cause, names_fault=True, fix_order=FixOrder.CANDIDATES_THEN_HINT).with_remarks(remark)
@@ -198,7 +197,6 @@ def with_dropped_rule(cause: BlockCause, facts: PodFacts) -> BlockCause:
         "the template no longer requires that, but pods keep the rule until they are replaced",
         f"Delete pods {listed(names)}{' after applying the template' if facts.is_outdated else ''}, "
         f"if the application can do without {old_pod.name} while it restarts",
-        commands=(kubectl_command("delete", "pod", *names, namespace=facts.pod.namespace),),
         reason=f"the anti-affinity of its old revision allows one pod per {domain_noun(facts.main.cause.key)}",
     )
     return replace(filter_rejection(facts.reasons), fix_order=FixOrder.SAFE_FIX_THEN_HINT).with_remarks(remark)

@@ -23,6 +23,7 @@ from tests.support.causes import GPU, gpu_spec
 from tests.support.check_cases.common import CLAIM, CORDONED, MOUNT, elsewhere, hook, repelling
 from tests.support.check_clusters import app, running
 from tests.support.failed_launches import group_in_backoff, zone_outage
+from tests.support.screen_laws import DELETES
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -314,7 +315,10 @@ def claims_of(name, case, monkeypatch):
 
     with monkeypatch.context() as patch:
         patch.setattr(registry, table, [spy if entry is function else entry for entry in functions])
-        case.report()
+        causes = [entry["cause"] for entry in case.report()["blocked"]]
+    assert not any(
+        DELETES.search(line) for cause in causes if not cause["nextStepTested"] for line in cause["commands"]
+    )
     return set(claims)
 
 

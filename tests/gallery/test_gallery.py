@@ -2,7 +2,6 @@
 
 import importlib
 import pkgutil
-import re
 from pathlib import Path
 
 import pytest
@@ -17,10 +16,9 @@ from kschedctl.simulation.stages import BlockCode
 from tests.gallery import causes, doubts
 from tests.gallery.terminal import COLUMNS, screen_of
 from tests.support import block_cases, check_cases
-from tests.support.screen_laws import assert_fits, hidden_obstacles, says
+from tests.support.screen_laws import DELETES, assert_fits, hidden_obstacles, says
 
 SCREENS = Path(__file__).parent / "screens"
-DELETES = re.compile(r"kubectl (delete|replace|rollout (restart|undo)|drain(?!.*--dry-run)) |/eviction|NoExecute$")
 ABSTRACT_CAUSES = {"ComparisonCause", "InputOmission", "WaitsForPod"}
 UNREPORTED_CODES = {CauseCode.RESIZE}
 """A refused resize is reported as `unschedulable`. Its screen is that of `StageCause`."""

@@ -6,6 +6,8 @@ from kschedctl.findings.finding import Prominence
 from kschedctl.findings.registry import prominence_of
 
 COLUMNS = 80
+DELETES = re.compile(r"kubectl (delete|replace|rollout (restart|undo)|drain(?!.*--dry-run)) |/eviction|NoExecute$")
+"""The commands that only a tested step may have."""
 
 
 def assert_fits(text):

@@ -430,7 +430,8 @@ def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause.with_remarks(Remark("ScaleUpDeclined", quote or declined))
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
-        "resource that the pod needs. Cluster Autoscaler knows an empty group only from those"
+        "resource that the pod needs. Cluster Autoscaler knows an empty group only from those, or for an EKS managed "
+        "group through the permission eks:DescribeNodegroup"
     )
     remark = Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
     cause = replace(cause, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
