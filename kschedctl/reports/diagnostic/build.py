@@ -58,7 +58,7 @@ def with_diagnostic(
     if diagnostic.leading_index is not None:
         from kschedctl.reports.facts.tables import with_fact_tables  # only a failure needs it
 
-        document = with_fact_tables(document, answer.blocked[diagnostic.leading_index], answer)
+        document = with_fact_tables(document, answer.blocked[diagnostic.leading_index], answer, diagnostic.evidence)
     return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
 
 

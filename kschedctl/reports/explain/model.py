@@ -447,7 +447,8 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     def outline(self) -> Explanation:
         """Return a copy whose size does not depend on the number of nodes, for summaries of many reports."""
-        return replace(self.brief(), reasons=[], background=[], holders=[], ties=None)
+        entries = [entry.brief() for entry in self.blocked_workloads]
+        return replace(self.brief(), reasons=[], background=[], holders=[], ties=None, blocked_workloads=entries)
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

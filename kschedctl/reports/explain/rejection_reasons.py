@@ -96,7 +96,8 @@ def _comparison(details: Sequence[FailureDetail], node_count: int) -> str:
     subject = first.subject
     if first.cause.code == CauseCode.VOLUME_TOPOLOGY and first.found:
         return f"PVC {first.cause.name} is only reachable {first.found[0]}"
-    if pods := {f"{detail.cause.namespace}/{detail.cause.name}" for detail in details if detail.cause.kind == "Pod"}:
+    pods = {f"{detail.cause.namespace}/{detail.cause.name}" for detail in details if detail.cause.kind == "Pod"}
+    if pods and first.cause.code != CauseCode.DEVICES:  # The text for devices names their holders, and says more.
         return f"{short_text(subject, first.cause)}: {format_names(sorted(pods, key=natural_key))}"
     if found := {phrase for detail in details for phrase in detail.found}:
         phrases = sorted(found, key=natural_key)

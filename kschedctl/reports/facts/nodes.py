@@ -62,12 +62,16 @@ def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
         if row.standing == "reserved":
             yield NodesRow(row.nodes, lines, row.count, [_reservation(row.reasons)])
             continue
-        short_lines = [short_text(each.text, each.cause) if each.text in stated else each.text for each in row.reasons]
+        short_lines = [_repeated(each) if each.text in stated else each.text for each in row.reasons]
         stated.update(lines)
         location = []
         if row.zones and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in row.reasons):
             location = [f"{'These nodes are' if row.count > 1 else 'The node is'} in {format_names(row.zones)}"]
         yield NodesRow(row.nodes, [*lines, *location], row.count, [*dict.fromkeys(short_lines), *location])
+
+
+def _repeated(reason: ComparedReason) -> str:
+    return min(reason.text, f"{short_text(reason.text, reason.cause)}, as above", key=len)
 
 
 def _reservation(taints: Sequence[ComparedReason]) -> str:

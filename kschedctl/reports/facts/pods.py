@@ -79,7 +79,7 @@ def _state(pod: Pod, store: Store) -> str:
         return "SchedulingGated" if pod.spec.scheduling_gates else "Pending"
     if (node := store.find(Node, pod.spec.node_name)) and node.is_down:
         return "NodeNotReady"
-    for container in (*status.init_container_statuses, *status.container_statuses):
+    for container in status.all_container_statuses:
         if container.waiting_reason:
             return container.waiting_reason
     return "Ready" if is_ready(pod) else "NotReady"

@@ -26,7 +26,9 @@ _MAX_DIFFERENCES: Final = 2
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "pvc", "PersistentVolume": "pv", "HorizontalPodAutoscaler": "hpa"}
 
 
-def with_fact_tables(document: ReportDocument, entry: Blocked, answer: Answer) -> ReportDocument:
+def with_fact_tables(
+    document: ReportDocument, entry: Blocked, answer: Answer, evidence: Sequence[str]
+) -> ReportDocument:
     """Put the facts of the headline's workload before the command's own tables."""
     facts = entry.facts or WorkloadFacts()
 
@@ -35,7 +37,7 @@ def with_fact_tables(document: ReportDocument, entry: Blocked, answer: Answer) -
             _evictions_table(answer.blocked),
             _new_nodes_table(entry, facts, answer, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
-            _records_table(facts, is_screen=is_screen),
+            _records_table(facts, evidence, is_screen=is_screen),
         ]
         return [*_nodes_tables(entry, facts, is_screen=is_screen), *(table for table in tables if table.rows)]
 
@@ -118,7 +120,7 @@ def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
     return Table(table.columns, table.rows, "row", _ROW_LIMITS, notes)
 
 
-def _records_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
+def _records_table(facts: WorkloadFacts, evidence: Sequence[str], *, is_screen: bool) -> Table:
     def record_text(record: QuotedRecord) -> str:
         kind = _SHORT_KINDS.get(record.object.kind, record.object.kind.lower())
         subject = f"{kind}/{record.object.name}{' (gone)' if record.gone else ''}"
@@ -127,7 +129,10 @@ def _records_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
         return ": ".join(filter(None, [subject + others, record.reason, message]))
 
     states = {row.state for row in facts.pods}
-    table = TableBuilder([record for record in facts.recorded if record.message or record.reason not in states])
+    records = [record for record in facts.recorded if record.message or record.reason not in states]
+    # A screen may cut the evidence, but never its first sentence.
+    is_quoted = all(record.message and record.message.rstrip(".") in "".join(evidence[:1]) for record in records)
+    table = TableBuilder([] if is_screen and is_quoted else records)
     table.add(
         Column("age", CellKind.NAME),
         lambda record: "-" if record.age_seconds is None else duration_phrase(record.age_seconds),
