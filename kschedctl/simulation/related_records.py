@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from functools import cached_property, lru_cache
 from typing import Final
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -100,14 +101,15 @@ class _RecordIndex:
         pods = self._pods(subject)
         unready = [pod for pod in pods if not pod.is_terminal and not (pod.spec.node_name and is_ready(pod))]
         pvcs = list({pvc.name: pvc for pod in unready for pvc in self._records.pvcs_of(pod)}.values())
-        current = self._of(pod for pod in pods if not pod.is_terminal)
+        live = [pod for pod in pods if not pod.is_terminal]
+        current = self._of_replicas(live)
         past = self._of(pod for pod in pods if pod.status.phase == "Failed") + self._of_gone_pods(family, pods)
         own = [record for key in family if key.kind != "Pod" for record in self._of_controller(key)]
         mentions = [mention for record in past for mention in self._mentions.get(record.subject.name, ())]
         node_names = [pod.spec.node_name for pod in pods if not is_ready(pod) and pod.status.phase != "Succeeded"]
         node_names += self._named_nodes([*current, *past, *mentions])
 
-        yield from self._of_nodes(pod.spec.node_name for pod in pods if self._is_stranded(pod))
+        yield from self._of_nodes(pod.spec.node_name for pod in live if pod.spec.node_name in self._down_nodes)
         yield from current
         yield from self._of([*pvcs, *(store.find(PersistentVolume, pvc.spec.volume_name) for pvc in pvcs)])
         yield from (record for record in own if record.reason.endswith("FailedCreate"))
@@ -133,6 +135,23 @@ class _RecordIndex:
 
     def _of(self, objects: Iterable[TopLevel | None]) -> list[Record]:
         return [record for obj in objects if obj is not None for record in object_records(self._records, obj)]
+
+    def _of_replicas(self, pods: Iterable[Pod]) -> list[Record]:
+        """Return the records of pods. Those without Events are read once for each status."""
+        records: list[Record] = []
+        by_status: dict[Hashable, list[Record]] = {}
+        for pod in pods:
+            key = WorkloadKey("Pod", pod.namespace, pod.name)
+            status = msgspec.json.encode(replace(pod.status, start_time=None))
+            kind = (
+                key
+                if key in self._events
+                else (status, id(pod.spec.containers), bool(pod.spec.node_name), pod.is_terminating)
+            )
+            if kind not in by_status:
+                by_status[kind] = object_records(self._records, pod)
+            records += [replace(record, subject=key) for record in by_status[kind]]
+        return records
 
     def _family(self, key: WorkloadKey) -> list[WorkloadKey]:
         """Return the workloads below an object, the newest first, and then the object."""
@@ -162,9 +181,6 @@ class _RecordIndex:
         events = (event for key in family for event in self._gone_pod_events.get(key, ()))
         kept = (event for event in events if is_eviction(event) or not created_after(pods[:1], event.seconds))
         return sorted(kept, key=lambda event: (not is_eviction(event), -(event.seconds or 0)))
-
-    def _is_stranded(self, pod: Pod) -> bool:
-        return pod.spec.node_name in self._down_nodes and not pod.is_terminal
 
     def _named_nodes(self, records: Iterable[Record]) -> list[str]:
         messages = dict.fromkeys(record.message for record in records)

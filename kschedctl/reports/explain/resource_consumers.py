@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -53,10 +53,19 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
             amounts = [(_attached_volume_count(decision, pod, detail.cause.key), pod) for pod in pod_records]
         else:
             amounts = [(pod.pod_class.requests.get(detail.cause.key, 0), pod) for pod in pod_records]
+        report_by_kind: dict[Hashable, Holder] = {}
         for amount, record in sorted(amounts, key=lambda item: (-item[0], item[1].full_name)):
-            if amount:
-                consumer = _consumer_report(decision, node.name, detail, amount, record)
-                yield replace(consumer, needed_by_affinity=affinity_matches == [consumer.pod])
+            if not amount:
+                continue
+            pod = record.pod
+            # Replicas share their lists of containers, and their reports differ only in the name.
+            containers = id(pod.spec.containers), id(pod.spec.init_containers)
+            owner = pod.metadata.owner_references or pod.name
+            kind = record.pod_class.index, amount, owner, containers, pod.metadata.deletion_timestamp, record.priority
+            if kind not in report_by_kind:
+                report_by_kind[kind] = _consumer_report(decision, node.name, detail, amount, record)
+            name = record.full_name
+            yield replace(report_by_kind[kind], pod=name, needed_by_affinity=affinity_matches == [name])
 
 
 def _affinity_matches(decision: Decision, pod_records: Sequence[PodRecord]) -> list[str]:
