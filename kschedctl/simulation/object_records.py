@@ -49,7 +49,7 @@ def object_records(records: Records, obj: TopLevel) -> list[Record]:
     if isinstance(obj, Pod):
         return telling_records([*_pod_records(records, obj)])
     events = [event for event in records.events_of(obj) if _still_holds(records, event, obj)]
-    states = [*_condition_records(obj), *_backoff_records(obj)]
+    states = [*_condition_records(obj), *_backoff_records(obj), *_hook_records(obj)]
     return telling_records([*states, *events] if isinstance(obj, Node) else [*events, *states])
 
 
@@ -130,6 +130,12 @@ def _condition_records(obj: TopLevel) -> Iterator[Record]:
             reason = f"{condition.type}={condition.status} {condition.reason}".strip()
             time = getattr(condition, "last_transition_time", None)
             yield quoted_record(key_of(obj), reason, condition.message, time=time)
+
+
+def _hook_records(obj: TopLevel) -> Iterator[Record]:
+    """Yield the annotation that lets Helm delete an object, if that is being deleted."""
+    if (time := obj.metadata.deletion_timestamp) and (hook := obj.metadata.annotations.get("helm.sh/hook")):
+        yield quoted_record(key_of(obj), "Terminating", f"helm.sh/hook={hook}", time=time)
 
 
 def _backoff_records(obj: TopLevel) -> Iterator[Record]:

@@ -177,7 +177,7 @@ def test_harmful_drain_command_is_printed_only_on_request(command, metadata, is_
     cluster = [m.node("a1"), *volume(**metadata), *app("web", "a1", pod=MOUNT), m.pdb("web", minAvailable=1)]
     assert bool(first_step(cli.ask(command, cluster).stdout).script) == is_printed
     assert ("kubectl drain a1" in cli.ask(command, cluster, (), "-o", "markdown").stdout) == is_printed
-    assert "kubectl drain a1" in cli.ask(command, cluster, (), "-o", "wide").stdout
+    assert ("kubectl drain a1" in cli.ask(command, cluster, (), "-o", "wide").stdout) == (command == "drain a1")
 
 
 @pytest.mark.parametrize(("fields", "harms"), [({}, []), ({"strategy": RECREATE}, ["interruption"])])

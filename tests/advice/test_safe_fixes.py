@@ -475,10 +475,10 @@ def test_simulate_adds_nodes_for_all_pods(remedies, manifests, count):
     ]
 
 
-def test_free_cpu_range_covers_only_eligible_nodes_unless_wide(shown):
+def test_free_cpu_range_covers_only_eligible_nodes(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
-    assert "requests 4, 1 free 1 a Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
-    assert "requests 4, 1 to 3 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
+    assert "requests 4, 1 free b Untolerated" in shown("explain", cluster, pod("p", cpu="4"))
+    assert "requests 4, 3 of 4 free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
 
 
 @pytest.mark.slow
@@ -488,7 +488,7 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
         cluster += [*deployed(f"web{index}", 100 + index, "a", "a"), m.pdb(f"web{index}", minAvailable=1)]
     output = shown("drain a", cluster)
     assert "shop/web1, shop/web2 and 5 more (8 pods in total)" in output
-    assert "8 more rows, see -o wide" in output
+    assert "4 more rows, see -o wide" in output
     assert [output.count(text) for text in ("allows no eviction", "each pod requests", "add 1 node")] == [0, 1, 1]
     assert shown("drain a -o wide", cluster).count(" keeps shop/") == 8
 

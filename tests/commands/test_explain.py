@@ -493,7 +493,6 @@ def test_missing_pvc_is_reported_with_hint(run):
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
     result = run("explain", "-", "-c", "fixtures/quickstart/cluster.yaml", stdin=json.dumps(manifest).encode())
     assert result.code == 1
-    assert 'persistentvolumeclaim "data" not found' in result.out
     assert "it mounts PVC default/data, which was not found" in " ".join(result.out.split())
 
 

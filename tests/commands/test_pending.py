@@ -67,8 +67,10 @@ def without_name(report):
 
     A blocked workload counts the pods that the report stands for.
     """
+    counts = [[row["count"] for row in entry["facts"]["pods"]] for entry in report["blocked"]]
     report = json.loads(json.dumps(report).replace(report["pod"]["name"], "POD"))
-    for entry in report["blocked"]:
+    for entry, pod_counts in zip(report["blocked"], counts, strict=True):
+        entry["facts"]["pods"] = pod_counts  # the rows also name the pod's siblings
         assert entry.pop("pods") == 1 + len(report["pod"]["equalPods"])
     return report | {"pod": None, "rooms": []}
 

@@ -119,3 +119,18 @@ def test_new_node_has_its_taints_beside_those_of_its_pool(age, expected):
 def test_law_notices_an_obstacle_that_a_screen_lacks():
     report = COMMANDS["simulate"].run("--no-fixes").report
     assert list(hidden_obstacles(report, "The release fails")) == [report["blocked"][0]["cause"]["text"]]
+
+
+def test_node_report_has_its_records():
+    node = r.node("a1")
+    case = Case("explain node/a1", [node, r.node("a2"), r.pod("solo", on="a2"), r.event(node, "Unfamiliar", "fan 2")])
+    assert [row["reason"] for row in case.report()["recorded"]] == ["Unfamiliar"]
+    assert "fan 2" in screen_of(case)
+
+
+def test_terminating_claim_shows_that_it_is_a_hook():
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
+    claim = r.aged(claim, 60, deletionTimestamp=r.ago(5), annotations={"helm.sh/hook": "pre-upgrade"})
+    spec = m.pod_spec(1, volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    facts = facts_of(Case("explain", [r.node("a1"), claim, r.pod("solo", on="", spec=spec)]))
+    assert [row["message"] for row in facts["recorded"]] == ["helm.sh/hook=pre-upgrade"]

@@ -10,7 +10,7 @@ from typing import Final
 from kschedctl.causes.naming import domain_noun, listed
 from kschedctl.causes.placement.uneven import UnevenCause
 from kschedctl.objects.phrases import lower_first, nodes_phrase, plural
-from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.pod_distribution import PodDistribution
 
@@ -19,7 +19,9 @@ _MAX_REASONS: Final = 2
 
 
 def located_in(topology_key: str, domain: str) -> str:
-    """Place something on a node or in a zone: `on n1`, `in zone-a`."""
+    """Place something on a node or in a zone: `on n1`, `in zone-a`. Another domain needs its label."""
+    if topology_key not in (HOSTNAME, ZONE):
+        return f"in {topology_key}={domain}"
     return f"{'on' if topology_key == HOSTNAME else 'in'} {domain}"
 
 

@@ -21,17 +21,16 @@ from kschedctl.reports.facts.model import (
     EvictionObstacles,
     LaunchState,
     NodeUnderWay,
-    QuotedRecord,
     RejectingNodes,
     WorkloadFacts,
 )
 from kschedctl.reports.facts.nodes import rejecting_nodes, without_daemon_set_pin
 from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, revision_differences, zones_of
+from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.model import Blocked
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.records import MAX_AGE, Records
-from kschedctl.simulation.related_records import related_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.own_pools import compare_template
@@ -60,7 +59,8 @@ def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
     root = entry.chain.root if entry.chain else entry
     rejected = root if root.reasons else entry
     keys = list(dict.fromkeys([entry.workload, root.workload]))
-    pods = [row for key in keys for row in pods_by_state(key, store)]
+    present = [_present_facts(key, cluster.records) for key in keys]
+    pods = [row for facts in present for row in facts.pods]
     if entry.pod and any(reason.cause.code == CauseCode.SPREAD_SKEW for reason in entry.reasons):
         pods += pods_in_same_spread(entry.workload, entry.pod, store)
     drain = cluster.result if entry.stage is Stage.EVICT else None
@@ -71,10 +71,22 @@ def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
         if entry.pod and entry.stage is Stage.SCHEDULE
         else [],
         pods=pods,
-        differences=list(revision_differences(entry.workload, store)),
+        differences=present[0].differences,
         evictions=list(_evictions(entry.workload, drain)) if isinstance(drain, DrainSimulation) else [],
-        recorded=list(dict.fromkeys(row for key in reversed(keys) for row in _recorded(key, cluster.records))),
+        recorded=list(dict.fromkeys(row for facts in reversed(present) for row in facts.recorded)),
     )
+
+
+def _present_facts(key: WorkloadKey, records: Records) -> WorkloadFacts:
+    """Return what the input alone says. It is cached, because each stuck pod of a workload may have its own report."""
+    cache: dict[WorkloadKey, WorkloadFacts] = records.store.shared_cache.setdefault(WorkloadFacts, {})
+    if key not in cache:
+        cache[key] = WorkloadFacts(
+            pods=pods_by_state(key, records.store),
+            differences=list(revision_differences(key, records.store)),
+            recorded=list(quoted_records(key, records)),
+        )
+    return cache[key]
 
 
 def _nodes(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[RejectingNodes]:
@@ -132,17 +144,3 @@ def _evictions(key: WorkloadKey, drain: DrainSimulation) -> Iterator[EvictionObs
             obstacles.append("No controller, so nothing would recreate it")
         if obstacles:
             yield EvictionObstacles(pod.pod.full_name, obstacles)
-
-
-def _recorded(key: WorkloadKey, records: Records) -> Iterator[QuotedRecord]:
-    for related in related_records(records, key):
-        record = related.record
-        age = records.age(record.time)
-        yield QuotedRecord(
-            object=named(record.subject),
-            gone=related.is_gone,
-            others=related.others,
-            age_seconds=None if age is None else max(0, int(age)),
-            reason=record.reason,
-            message=record.message,
-        )

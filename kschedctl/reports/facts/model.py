@@ -49,10 +49,13 @@ class PodsInState(ReportObject, frozen=True, kw_only=True):
     """Pods of the input that have the same workload, revision and state."""
 
     workload: Annotated[NamedObject, doc("The blocked one, one that it waits for, or one that its spread counts.")]
-    pods: Annotated[list[str], doc("Their names.")]
+    pods: Annotated[list[str], doc("The names of the first 50.")]
+    count: Annotated[int, doc("Their number.")]
+    revision: Annotated[str, doc("The number in `kubectl rollout history`, for a Deployment. May be empty.")]
     old_revision: Annotated[bool, doc("Whether their controller has yet to replace them.")]
     state: Annotated[str, doc("Such as Ready, Pending or CrashLoopBackOff.")]
-    nodes: Annotated[list[str], doc("Their nodes.")]
+    nodes: Annotated[list[str], doc("The first 50 of their nodes.")]
+    node_count: Annotated[int, doc("The number of their nodes.")]
     zones: Annotated[list[str], doc("The zones of those nodes.")]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.causes.base import named
@@ -18,9 +19,12 @@ from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.facts.model import PodsInState, RevisionDifference
 from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready, revision_of
 from kschedctl.workloads.revisions import outdated_pods
+
+_MAX_NAMES: Final = 50
+"""Each stuck pod of a workload may have its own report, which repeats these names."""
 
 
 def pods_by_state(key: WorkloadKey, store: Store) -> list[PodsInState]:
@@ -44,19 +48,29 @@ def pods_in_same_spread(key: WorkloadKey, pod: Pod, store: Store) -> Iterator[Po
 
 def _rows(key: WorkloadKey, pods: Sequence[Pod], store: Store) -> list[PodsInState]:
     old_revisions = set(map(_revision, _old_pods(key, store)))  # Its terminating pods are old too.
-    ordered = sorted(pods, key=lambda pod: natural_key(pod.name))
-    groups = group_pairs(((_revision(pod) in old_revisions, _state(pod, store)), pod) for pod in ordered)
+    ordered = sorted(pods, key=lambda pod: natural_key(pod.metadata.name))
+    by_owner = {pod.metadata.owner_references: pod for pod in pods}
+    numbers = {owner: _revision_number(pod, store) for owner, pod in by_owner.items()}
+    nodes_by_name = {name: store.find(Node, name) for name in {pod.spec.node_name for pod in pods}}
+    down_nodes = {name for name, node in nodes_by_name.items() if node and node.is_down}
+    groups: dict[tuple[str, bool, str], list[Pod]] = {}
+    for pod in ordered:
+        is_old = bool(old_revisions) and _revision(pod) in old_revisions
+        groups.setdefault((numbers[pod.metadata.owner_references], is_old, _state(pod, down_nodes)), []).append(pod)
     rows = []
-    for (is_old, state), members in groups.items():
+    for (number, is_old, state), members in groups.items():
         nodes = list(dict.fromkeys(pod.spec.node_name for pod in members if pod.spec.node_name))
         rows.append(
             PodsInState(
                 workload=named(key),
-                pods=[pod.name for pod in members],
+                pods=[pod.name for pod in members[:_MAX_NAMES]],
+                count=len(members),
+                revision=number,
                 old_revision=is_old,
                 state=state,
-                nodes=nodes,
-                zones=zones_of(store.find(Node, name) for name in nodes),
+                nodes=nodes[:_MAX_NAMES],
+                node_count=len(nodes),
+                zones=zones_of(nodes_by_name[name] for name in nodes),
             )
         )
     return sorted(rows, key=lambda row: row.state == "Ready")
@@ -68,7 +82,7 @@ def zones_of(nodes: Iterable[Node | None]) -> list[str]:
     return [] if "" in zones else sorted(zones)
 
 
-def _state(pod: Pod, store: Store) -> str:
+def _state(pod: Pod, down_nodes: set[str]) -> str:
     """Return a word like that in the STATUS column of `kubectl get pods`, but tell ready pods from running ones."""
     status = pod.status
     if pod.is_terminal:
@@ -77,12 +91,21 @@ def _state(pod: Pod, store: Store) -> str:
         return "Terminating"
     if not pod.spec.node_name:
         return "SchedulingGated" if pod.spec.scheduling_gates else "Pending"
-    if (node := store.find(Node, pod.spec.node_name)) and node.is_down:
+    if pod.spec.node_name in down_nodes:
         return "NodeNotReady"
     for container in status.all_container_statuses:
         if container.waiting_reason:
             return container.waiting_reason
     return "Ready" if is_ready(pod) else "NotReady"
+
+
+def _controller(pod: Pod, store: Store) -> Workload | None:
+    return store.ownership.workload(store.ownership.owner_chain(pod)[0])
+
+
+def _revision_number(pod: Pod, store: Store) -> str:
+    owner = _controller(pod, store)
+    return owner.metadata.annotations.get("deployment.kubernetes.io/revision", "") if owner else ""
 
 
 def _revision(pod: Pod) -> object:
@@ -101,7 +124,7 @@ def revision_differences(key: WorkloadKey, store: Store) -> Iterator[RevisionDif
     if pod is None or not isinstance(workload, ROLLOUT_KINDS):
         return
     # A ReplicaSet has the old template, without what admission has added to its pods.
-    owner = store.ownership.workload(store.ownership.owner_chain(pod)[0])
+    owner = _controller(pod, store)
     old = dict(_settings(owner.spec.template.spec if isinstance(owner, ReplicaSet) else pod.spec))
     for setting, value in _settings(workload.spec.template.spec):
         is_pin = key.kind == "DaemonSet" and setting == "required node affinity"

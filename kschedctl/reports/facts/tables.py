@@ -3,27 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from types import MappingProxyType
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import duration_phrase, format_names
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import short_title, title_of
 from kschedctl.reports.diagnostic.subject import Answer, short_name
 from kschedctl.reports.document import Block, FilterTable, ReportDocument
-from kschedctl.reports.facts.model import NodeUnderWay, QuotedRecord, WorkloadFacts
-from kschedctl.reports.facts.nodes import filter_table
+from kschedctl.reports.facts.model import NodeUnderWay, PodsInState, WorkloadFacts
+from kschedctl.reports.facts.nodes import filter_table, worded_rows
+from kschedctl.reports.facts.records import FACT_ROW_LIMITS, clipped_message, records_table
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table, TableBuilder
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
-_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 4, OutputMedium.MARKDOWN: 10})
-_MAX_CHARACTERS: Final = 240
 _MAX_DIFFERENCES: Final = 2
-_SHORT_KINDS: Final = {"PersistentVolumeClaim": "pvc", "PersistentVolume": "pv", "HorizontalPodAutoscaler": "hpa"}
 
 
 def with_fact_tables(
@@ -31,13 +27,15 @@ def with_fact_tables(
 ) -> ReportDocument:
     """Put the facts of the headline's workload before the command's own tables."""
     facts = entry.facts or WorkloadFacts()
+    states = {row.state for row in facts.pods}
+    records = [record for record in facts.recorded if record.message or record.reason not in states]
 
     def fact_tables(*, is_screen: bool) -> list[Block]:
         tables = [
             _evictions_table(answer.blocked),
             _new_nodes_table(entry, facts, answer, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
-            _records_table(facts, evidence, is_screen=is_screen),
+            records_table(records, evidence, is_screen=is_screen),
         ]
         return [*_nodes_tables(entry, facts, is_screen=is_screen), *(table for table in tables if table.rows)]
 
@@ -48,6 +46,9 @@ def with_fact_tables(
         document = replace(document, screen_blocks=fact_tables(is_screen=True) + own_blocks(document.screen_blocks))
     whole = fact_tables(is_screen=False)
     others = document.blocks if facts.nodes_for else own_blocks(document.blocks)
+    for block in document.blocks if facts.nodes and not facts.nodes_for else ():
+        if isinstance(block, FilterTable):  # The command's own title and list of pods say more.
+            whole[0] = replace(block, groups=[replace(block.groups[0], reasons=list(worded_rows(facts.nodes)))])
     return replace(document, blocks=[*whole, *others], fact_count=len(whole))
 
 
@@ -65,7 +66,7 @@ def _evictions_table(entries: Sequence[Blocked]) -> Table:
     rows = [Row([NodeNames.from_names(pods), ". ".join(texts)]) for texts, pods in pods_by_obstacles.items()]
     has_several = sum(map(len, pods_by_obstacles)) > 1
     columns = [Column("pods", CellKind.NAMES), Column("why not evicted")]
-    return Table(columns, rows if has_several else [], "row", _ROW_LIMITS)
+    return Table(columns, rows if has_several else [], "row", FACT_ROW_LIMITS)
 
 
 def _new_nodes_table(entry: Blocked, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
@@ -76,14 +77,14 @@ def _new_nodes_table(entry: Blocked, facts: WorkloadFacts, answer: Answer, *, is
     for group in sorted(scale_up.no_node if scale_up else (), key=lambda group: workload not in group.workloads):
         scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
         for reason in group.reasons:
-            outcome = "Unknown" if reason.code == "unknown" else "None"
+            outcome = "Unknown" if reason.code == "unknown" and not reason.limits else "None"
             pairs.append((reason.pool or "<all>", f"{outcome}{scope}: {reason.message}"))
     rows = [
-        Row([NodeNames.from_names(pools), _clipped(text) if is_screen else text])
+        Row([NodeNames.from_names(pools), clipped_message(text) if is_screen else text])
         for text, pools in group_pairs((text, pool) for pool, text in pairs).items()
     ]
     columns = [Column("pool", CellKind.NAMES), Column("new nodes from the autoscaler")]
-    return Table(columns, rows, "autoscaler result", _ROW_LIMITS)
+    return Table(columns, rows, "autoscaler result", FACT_ROW_LIMITS)
 
 
 def _under_way_text(node: NodeUnderWay) -> str:
@@ -94,18 +95,25 @@ def _under_way_text(node: NodeUnderWay) -> str:
     return f"{text}, and is tainted with {', '.join(node.taints)}. The NodePool has {declared}"
 
 
+def _names(names: Sequence[str], count: int, noun: str) -> NodeNames:
+    return NodeNames.from_names(names if len(names) == count else [plural(count, noun)])
+
+
+def _revision_text(row: PodsInState) -> str:
+    age = "old" if row.old_revision else "new"
+    return f"{row.revision} ({age})" if row.revision else age
+
+
 def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
     """A headline counts the ready and the pending pods, so a screen needs the table only for anything else."""
     has_old_pods = any(row.old_revision for row in facts.pods)
-    is_counted = {row.state for row in facts.pods} <= {"Ready", "Pending"} or sum(
-        len(row.pods) for row in facts.pods
-    ) < 2
+    is_counted = {row.state for row in facts.pods} <= {"Ready", "Pending"} or sum(row.count for row in facts.pods) < 2
     adds_facts = has_old_pods or not is_counted or len({row.workload for row in facts.pods}) > 1
     table = TableBuilder(facts.pods if adds_facts or not is_screen else [])
-    table.add(Column("pods now", CellKind.NAMES), lambda row: NodeNames.from_names(row.pods))
-    table.add(Column("revision", CellKind.NAME), lambda row: "old" if row.old_revision else "new", when=has_old_pods)
+    table.add(Column("pods now", CellKind.NAMES), lambda row: _names(row.pods, row.count, "pod"))
+    table.add(Column("revision", CellKind.NAME), _revision_text, when=has_old_pods)
     table.add(Column("state", CellKind.NAME), lambda row: row.state)
-    table.add(Column("nodes", CellKind.NAMES), lambda row: NodeNames.from_names(row.nodes))
+    table.add(Column("nodes", CellKind.NAMES), lambda row: _names(row.nodes, row.node_count, "node"))
     table.add(
         Column("zones", CellKind.NAME),
         lambda row: f"{len(row.zones)} zones" if is_screen and row.zones[1:] else ", ".join(row.zones),
@@ -117,33 +125,4 @@ def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
     ]
     if is_screen and (omitted := facts.differences[_MAX_DIFFERENCES:]):
         notes[_MAX_DIFFERENCES:] = [f"They also differ in {format_names([each.setting for each in omitted])}."]
-    return Table(table.columns, table.rows, "row", _ROW_LIMITS, notes)
-
-
-def _records_table(facts: WorkloadFacts, evidence: Sequence[str], *, is_screen: bool) -> Table:
-    def record_text(record: QuotedRecord) -> str:
-        kind = _SHORT_KINDS.get(record.object.kind, record.object.kind.lower())
-        subject = f"{kind}/{record.object.name}{' (gone)' if record.gone else ''}"
-        others = f" and {record.others:,} more" if record.others else ""
-        message = _clipped(record.message) if is_screen else record.message
-        return ": ".join(filter(None, [subject + others, record.reason, message]))
-
-    states = {row.state for row in facts.pods}
-    records = [record for record in facts.recorded if record.message or record.reason not in states]
-    # A screen may cut the evidence, but never its first sentence.
-    is_quoted = all(record.message and record.message.rstrip(".") in "".join(evidence[:1]) for record in records)
-    table = TableBuilder([] if is_screen and is_quoted else records)
-    table.add(
-        Column("age", CellKind.NAME),
-        lambda record: "-" if record.age_seconds is None else duration_phrase(record.age_seconds),
-    )
-    table.add(Column("recorded"), record_text)
-    return Table(table.columns, table.rows, "record", _ROW_LIMITS)
-
-
-def _clipped(text: str) -> str:
-    """Shorten a message in the middle, because it often ends with the innermost error."""
-    half = _MAX_CHARACTERS // 2
-    if len(text) <= _MAX_CHARACTERS:
-        return text
-    return f"{text[:half].rsplit(' ', 1)[0]} ... {text[-half:].split(' ', 1)[-1]}"
+    return Table(table.columns, table.rows, "row", FACT_ROW_LIMITS, notes)

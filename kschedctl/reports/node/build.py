@@ -13,6 +13,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.sentences import leading_nodes
+from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.free_capacity.build import current_node_capacities
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, failure
@@ -23,6 +24,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.records import Records
 from kschedctl.whatif.down_nodes import shared_outage
+from kschedctl.workloads.workload import key_of
 
 
 def node_explanation(
@@ -43,6 +45,7 @@ def node_explanation(
         workloads=_workloads(capacity, cluster),
         unused_local_volumes=local_volumes_by_node(records.store).get(node.name, []),
         drain=drain.brief(),
+        recorded=list(quoted_records(key_of(node), records)),
     )
     if report.has_stuck_drain:
         return replace(report, cluster=drain.cluster, blocked_workloads=drain.blocked_workloads)

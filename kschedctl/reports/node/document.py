@@ -11,6 +11,7 @@ from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.document import Block, DocumentContext, FactList, KeyFigure, ReportDocument
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts
+from kschedctl.reports.facts.records import records_table
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.header import header_line
@@ -39,10 +40,25 @@ def document(report: NodeExplanation, context: DocumentContext) -> ReportDocumen
         nodes=[node],
         changes=report.cluster.changes,
         key_figures=[KeyFigure(resource, _total_text(node, resource)) for resource in _shown_resources(node)],
-        blocks=[*_details(report), _requests_table(node, [[workload] for workload in report.workloads])],
-        screen_blocks=[_requests_table(node, _with_daemon_sets_together(report.workloads))],
+        blocks=[
+            *_records(report, is_screen=False),
+            *_details(report),
+            _requests_table(node, [[workload] for workload in report.workloads]),
+        ],
+        screen_blocks=[
+            *_records(report, is_screen=True),
+            _requests_table(node, _with_daemon_sets_together(report.workloads)),
+        ],
     )
     return with_diagnostic(report_document, node_subject(report), node_answer(report), context)
+
+
+def _records(report: NodeExplanation, *, is_screen: bool) -> list[Table]:
+    """Tabulate the records that the facts of a blocked workload lack, unless they only repeat a pod's state."""
+    shown = {record for entry in report.blocked_workloads[:1] if entry.facts for record in entry.facts.recorded}
+    records = [each for each in report.recorded if each not in shown and (each.message or each.object.kind != "Pod")]
+    table = records_table(records, report.fault.evidence if report.fault else (), is_screen=is_screen)
+    return [table] if table.rows else []
 
 
 def _details(report: NodeExplanation) -> Iterator[Block]:

@@ -9,6 +9,7 @@ from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.facts.model import QuotedRecord
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
 from kschedctl.reports.suggest.fixes import FixReport
@@ -44,6 +45,7 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
     drain: Annotated[Drain, doc("What `drain` reports for it. Its `scaleDown` says why an autoscaler keeps it.")]
     fixes: Annotated[list[FixReport], doc("The changes that let it be drained, or its autoscaler remove it.")] = []
     stuck_pods: Annotated[dict[str, str], doc("Why pods on it do not run, by namespace/name.")] = {}
+    recorded: Annotated[list[QuotedRecord], doc("What the cluster says about it and its pods.")] = []
 
     @property
     def blocks_evictions(self) -> bool:

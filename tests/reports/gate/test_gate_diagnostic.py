@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate import gate
+from kschedctl.reports.document import FilterTable
 from kschedctl.reports.gate.document import document
 from kschedctl.writers.ci_annotations import finding_text
 from tests.support import manifests as m
@@ -74,7 +75,7 @@ def test_headline_has_the_cause_and_a_step_follows(report_of, name):
     assert [fact for fact in facts if fact not in shown.verdict.text] == []
     assert shown.diagnostic.steps
     assert not shown.diagnostic.other_causes
-    assert not shown.screen_blocks
+    assert all(isinstance(block, FilterTable) for block in shown.screen_blocks)
 
 
 def test_headline_names_the_change_that_takes_a_node_away(report_of):
