@@ -76,4 +76,6 @@ def _summary(row: NodesRow, reasons: ReasonsTable, max_width: int) -> tuple[str,
     lines = count_by_pool_or_zone(row.nodes, reasons.nodes, _MAX_NODE_LINES)
     if len(lines) == 1:
         return (safe_text(f"{row.count:,} {lines[0]}"),)
-    return tuple(map(safe_text, lines)) if row.count > 2 * _MAX_NODE_LINES else ()
+    if not lines or row.count <= 2 * _MAX_NODE_LINES:
+        return ()
+    return (*(safe_text(f"{line},") for line in lines[:-1]), safe_text(lines[-1]))  # The commas hold the row together.
