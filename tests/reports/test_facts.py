@@ -101,7 +101,9 @@ def test_records_are_masked_and_escaped(output):
 @pytest.mark.parametrize(("min_available", "obstacle_count"), [(1, 2), (0, 1)])
 def test_bare_pod_has_its_pdb_as_an_obstacle_too(min_available, obstacle_count):
     pod = labeled(m.pod("solo", m.pod_spec(1, nodeName="a1")), {"app": "solo"})
-    (kept,) = facts_of(Case("drain a1", [*nodes(), pod, m.pdb("solo", minAvailable=min_available)]))["evictions"]
+    report = Case("drain a1", [*nodes(), pod, m.pdb("solo", minAvailable=min_available)]).report()
+    (kept,) = report["blocked"][0]["facts"]["evictions"]
+    assert "no-controller" in {finding["code"] for finding in report["findings"]}
     assert len(kept["obstacles"]) == obstacle_count
 
 

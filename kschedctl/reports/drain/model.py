@@ -228,6 +228,12 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         failures = list(workload_failures(self.workloads, self.cluster))
+        # A workload has one cause, but these pods have two obstacles.
+        failures += (
+            failure("no-controller", f"{pod.full_name} has no controller", "evict", workloads=[pod.workload])
+            for pod in self.treated("refuse")
+            if pod.waited_for
+        )
         return (
             failures if failures or self.denied else [failure("drain-blocked", "the nodes cannot be emptied", "evict")]
         )
