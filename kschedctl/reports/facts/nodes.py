@@ -60,7 +60,8 @@ def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
     for row in rows:
         lines = [reason.text for reason in row.reasons]
         if row.standing == "reserved":
-            yield NodesRow(row.nodes, lines, row.count, [_reservation(row.reasons)])
+            opening = ["Each has at least one of these reasons"] if lines[1:] and row.count > 1 else []
+            yield NodesRow(row.nodes, [*opening, *lines], row.count, [_reservation(row.reasons)])
             continue
         short_lines = [_repeated(each) if each.text in stated else each.text for each in row.reasons]
         stated.update(lines)

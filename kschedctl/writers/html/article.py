@@ -56,10 +56,11 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
     else:
         charts = [chart for chart in charts if chart is not pool_chart]
         leading_blocks = facts
-        panels += map(render_block, facts)
         text_column = [element("div", *panels, class_="summary")] if panels else []
         summary = element("div", *text_column, render_chart(pool_chart), class_="overview")
     article_elements = [*_header(document), summary]
+    if pool_chart is not None:  # The column beside that chart is too narrow for tables.
+        article_elements += map(render_block, facts)
     if charts:
         figures = [
             render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix) for chart in charts
