@@ -9,24 +9,24 @@ dropped.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import cache, cached_property
 from math import ceil
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import CandidateFix, Fix, FixReach, Verification, placed_on
+from kschedctl.advice.fix import CandidateFix, Verification, placed_on
 from kschedctl.advice.harms import judged
-from kschedctl.advice.losses import losses_of
+from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import FailedSimulation, PodToFix
-from kschedctl.advice.trials import MIN_RUNS, Trials
-from kschedctl.advice.workload_changes import change_step, in_workload_objects
+from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import change_step
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.simulation.apply import with_live_state
@@ -69,6 +69,12 @@ class Confirmation:
         step = change_step(fix, self.blocked.target, self._definitions)
         return step if self._definitions.can_make(step.changes) else None
 
+    def tested_step(self, fix: CandidateFix) -> ChangeStep:
+        """Convert a confirmed candidate to a step for the search, and keep what its tests have shown."""
+        step = change_step(fix, self.blocked.target, self._definitions)
+        self._trials.pod_trials[step.subject, step.text] = fix
+        return step
+
     def own_candidates(self) -> list[CandidateFix]:
         """Return the candidates that need no search: the pod group's, the cause's, and one for a stuck rollout."""
         steps = list(self.blocked.own_steps)
@@ -81,8 +87,7 @@ class Confirmation:
         """Put what a candidate loses on its first step, since the ranking depends on that."""
         if (step := self.step(fix)) is None:
             return fix
-        earlier = changes_of(self._earlier)
-        losses = losses_of([*earlier, *step.changes], self._definitions) - losses_of(earlier, self._definitions)
+        losses = added_losses(self._earlier, step.changes, self._definitions)
         return replace(fix, steps=(replace(fix.steps[0], losses=losses), *fix.steps[1:]))
 
     def confirm(self, fix: CandidateFix) -> CandidateFix | None:
@@ -174,59 +179,6 @@ class Confirmation:
         retried = self._run_trial(replace(fix, steps=(*fix.steps, step)))
         return retried if retried is not None and retried.verification.unscheduled_replicas == 0 else None
 
-    def in_all_orders(self, fix: CandidateFix) -> CandidateFix:
-        """Set `depends_on_order` on a fix that has passed its trial, but fails in another order of events."""
-        step = self.step(fix)
-        if step is None:
-            return fix
-        steps = (*self._earlier, step)
-        has_passed = self._trials.has_run(self.simulation, steps) and fix.verification.unscheduled_replicas == 0
-        if has_passed and self._trials.other_orders([self.simulation], steps):
-            return replace(fix, depends_on_order=True)
-        return fix
-
-    def proven(self, fixes: Iterable[CandidateFix], *, asks_question: bool = True) -> list[Fix]:
-        """Convert confirmed candidates to finished fixes, each marked with how much it is shown to solve."""
-        rated = (replace(fix, reach=self._reach(fix, asks_question=asks_question)) for fix in fixes)
-        this_workload = frozenset([self.blocked.workload])
-        return [
-            replace(fix, remaining=this_workload)
-            if fix.verification.unscheduled_replicas
-            else replace(fix, helps=this_workload)
-            for fix in in_workload_objects(rated, self.blocked.target, self._definitions)
-        ]
-
-    def _reach(self, fix: CandidateFix, *, asks_question: bool) -> FixReach:
-        """Return how much a fix is shown to solve: one pod, some replicas, the workload, or the user's whole question.
-
-        If `asks_question` is set and the budget allows, the user's question is asked again with the fix. Otherwise the
-        rating rests on the tests that the fix has already passed.
-        """
-        question = self._trials.question
-        blocked = self.blocked
-        unscheduled_count = fix.verification.unscheduled_replicas
-        if unscheduled_count:
-            return FixReach.PARTIAL
-        step = self.step(fix)
-        steps = (*self._earlier, step) if step else ()
-        trial = self._trials.attempt([self.simulation], steps) if asks_question and self._can_try(fix) else None
-        has_pods = trial is not None and any(pod.workload == blocked.workload for pod in trial.results[0].tasks)
-        # Undoing a change (a step with evidence) may create no pod. `suspect_steps` has already tested a new pod.
-        if trial is not None and (has_pods or (steps[-1].evidence and unscheduled_count == 0)):
-            passes = not trial.any_left and self._trials.ask_question(steps).passes
-        elif blocked.workload.kind == "Pod" and not blocked.is_in_group:
-            if question.rival_count:
-                return FixReach.ONE_POD
-            passes = question.is_about_one_pod  # the one-pod test has asked all there is to ask
-        elif unscheduled_count is None:
-            return FixReach.ONE_POD
-        else:
-            passes = False
-        needs_preemption = question.is_about_one_pod and fix.verification.victims
-        if passes and not needs_preemption:
-            return FixReach.QUESTION
-        return FixReach.ONE_POD if blocked.represents_identical_bare_pods else FixReach.CAUSE
-
     def _is_ruled_out(self, fix: CandidateFix) -> bool:
         """Return whether a fix would copy a misspelled value to another object, or the API server would reject it."""
         if (step := self.step(fix)) is None:
@@ -239,7 +191,7 @@ class Confirmation:
         """Return whether a fix can be simulated, and its trial is either cached or within the budget."""
         if (step := self.step(fix)) is None:
             return False
-        return self._trials.runs_left >= MIN_RUNS or self._trials.has_run(self.simulation, (*self._earlier, step))
+        return self._trials.can_try(self.simulation, (*self._earlier, step))
 
     def _without_trial(self, fix: CandidateFix) -> CandidateFix | None:
         """Return the fix if its one-pod test alone is reason enough to offer it, and None otherwise."""
@@ -275,8 +227,7 @@ class Confirmation:
     @cached_property
     def _result_without_fix(self) -> SimulationResult | None:
         """The result with only the earlier steps, or None if the budget does not allow that simulation."""
-        is_affordable = self._trials.has_run(self.simulation, self._earlier) or self._trials.runs_left >= MIN_RUNS
-        return self._simulate(self._earlier) if is_affordable else None
+        return self._simulate(self._earlier) if self._trials.can_try(self.simulation, self._earlier) else None
 
     @property
     def _has_stuck_rollout(self) -> bool:

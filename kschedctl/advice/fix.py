@@ -2,7 +2,7 @@
 
 The user's command is called the question. Suppose that a drain leaves the pods of web and api pending. A fix that
 schedules both has the reach `QUESTION`, and reports give it the proof `passes`. A fix that was sought for web and
-helps only web has the reach `CAUSE`, and the proof `partial`. Only this package sets a reach, so that no report can
+helps only web has the reach `CAUSE`, and the proof `partial`. Only `search.proof` sets a reach, so that no report can
 claim more than was simulated.
 """
 
@@ -18,6 +18,7 @@ from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
 from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.wording import Wording
 from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
@@ -44,6 +45,8 @@ _HARM_BY_LOSS: Final = {
 class FixReach(IntEnum):
     """How much is known to pass with a fix, from least to most."""
 
+    FAILED = 0
+    """The test has failed. Reports say why, and do not list the fix."""
     ONE_POD = 1
     """One pod gets a node. The question was not asked again."""
     PARTIAL = 2
@@ -104,15 +107,13 @@ class Verification(Struct, frozen=True):
 class CandidateFix(Struct, frozen=True):
     """Candidate steps for one pod, with what the tests so far have shown.
 
-    `workload_changes.in_workload_objects` turns the candidates that pass into a `Fix`, which documents the fields.
+    `workload_changes.change_step` turns the candidates that pass into a step. `Fix` documents the fields.
     """
 
     steps: CandidateSteps
     cost: float = 0
     verification: Verification = Verification("", ())
     trial_risk: Risk = Risk.SAFE
-    reach: FixReach = FixReach.ONE_POD
-    depends_on_order: bool = False
 
     @property
     def text(self) -> str:
@@ -140,7 +141,7 @@ class Fix(Struct, frozen=True):
         trial_risk: The risk that simulations have shown, such as an evicted pod that stays pending.
         reach: How much passes with the fix.
         depends_on_order: Whether the fix works only in some orders of events.
-        is_assumed: Whether the result rests on something that is not simulated.
+        obstacle: Why the fix has failed its test, if it has.
         helps: The workloads that are blocked without the fix, and not with it.
         remaining: The workloads that still lack pods.
         scope: What the fix was sought for.
@@ -157,7 +158,7 @@ class Fix(Struct, frozen=True):
     trial_risk: Risk = Risk.SAFE
     reach: FixReach = FixReach.ONE_POD
     depends_on_order: bool = False
-    is_assumed: bool = False
+    obstacle: Wording | None = None
     helps: frozenset[WorkloadKey] = frozenset()
     remaining: frozenset[WorkloadKey] = frozenset()
     scope: FixScope = "question"
@@ -223,8 +224,7 @@ class Fix(Struct, frozen=True):
         if not self.is_complete:
             return "partial"
         rests_on_assumption = (
-            self.is_assumed
-            or any(step.is_assumed for step in self.steps)
+            any(step.is_assumed for step in self.steps)
             or self.may_be_refused
             or any(Trait.ASSUMED in kind.traits for kind in self.kinds)
         )

@@ -16,10 +16,13 @@ from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.advice.definitions import change_target
+from kschedctl.advice.losses import added_losses
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk
-from kschedctl.causes.steps.step import StepDescription
+from kschedctl.causes.steps.step import ChangeStep, StepDescription, Steps
 from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -125,19 +128,6 @@ def judged(
 def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:
     """Return the harms of patching live objects of these kinds so that they let more pods through."""
     return frozenset(_RULES[kind][0] for kind in kinds if kind in _RULES)
-
-
-def gives_way(steps: Iterable[StepDescription]) -> bool:
-    """Return whether some steps must rank after harmless fixes, because one of them is harmful or a last resort.
-
-    Two things do not count. Reverting a mistake is right unless it destroys data. Changing a quota or a PDB
-    (`Harm.BUDGET`) is normal, because those are meant to be sized for their workloads.
-    """
-    return any(
-        any(loss.destroys_data for loss in step.losses)
-        or (step.kind is not FixKind.REVERT and (step.is_last_resort or step.harms - {Harm.BUDGET}))
-        for step in steps
-    )
 
 
 def _target(change: Change) -> WorkloadKey | None:
@@ -323,3 +313,33 @@ def _untolerated_taints(node: Node, pod: Pod) -> list[Taint]:
 def _allows_pod(node: Node, pod: Pod) -> bool:
     """Return whether a node's labels and lasting taints allow a pod, regardless of free capacity."""
     return matches_node(pod.spec, node) and not _untolerated_taints(node, pod)
+
+
+def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, after: Failures) -> Steps:
+    """Return the steps with the side effects that show when comparing the simulations `before` and `after` them.
+
+    A step that already has a harm or an assumption was rated by the search for one pod, and stays as it is.
+    """
+    question = after.simulations[0].question if after.simulations else trials.question.main
+    objects_before = trials.result(question, before.steps).api_state
+    result_after = trials.result(question, after.steps)
+    first_pod_by_workload = {pod.workload: pod.pod for pod in reversed(before.pods)}
+    definitions = trials.question.definitions
+    earlier = after.steps[: -len(new_steps)]
+    rated_steps: list[ChangeStep] = []
+    for step in new_steps:
+        victims = _victims(step, result_after) - {eviction.victim for eviction in objects_before.evictions}
+        losses = added_losses([*earlier, *rated_steps], step.changes, definitions, sorted(victims))
+        step = replace(step, losses=step.losses | losses)
+        if step.harms or step.is_assumed:
+            rated_steps.append(step)
+        else:
+            rated_steps.append(judged(step, step.changes, first_pod_by_workload, objects_before, result_after))
+    return tuple(rated_steps)
+
+
+def _victims(step: ChangeStep, result: SimulationResult) -> set[str]:
+    """Return the pods that are preempted by the workloads which a step changes. Others are the user's own doing."""
+    targets = filter(None, map(change_target, step.changes))
+    changed = {(target.kind, target.namespace, target.name) for target in targets}
+    return {victim for pod in result.tasks if pod.victims and pod.workload in changed for victim in pod.victims}

@@ -5,12 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
 from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.advice.fix import Fix
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import Risk
 from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.loss import ChangeLoss
 from kschedctl.whatif.changes.changes import Change, Delete
@@ -20,21 +16,12 @@ from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, 
 _STRATEGY_PATHS: Final = ("/spec/strategy", "/spec/updateStrategy")
 
 
-def with_losses(fix: Fix) -> Fix:
-    """Return a fix in which each step has what it loses beyond the steps before it."""
-    if fix.combined_fixes:
-        parts = tuple(map(with_losses, fix.combined_fixes))
-        return replace(fix, combined_fixes=parts, steps=tuple(step for part in parts for step in part.steps))
-    assert fix.definitions is not None
-    steps: list[ChangeStep] = []
-    earlier_losses = frozenset[ChangeLoss]()
-    for step in fix.steps:
-        losses = losses_of(changes_of([*steps, step]), fix.definitions, fix.verification.victims)
-        own_losses = step.losses | (losses - earlier_losses)
-        risk = Risk.DISRUPTIVE if any(loss.destroys_data for loss in own_losses) else step.risk
-        steps.append(replace(step, losses=own_losses, risk=risk))
-        earlier_losses |= losses
-    return replace(fix, steps=tuple(steps))
+def added_losses(
+    earlier: Iterable[ChangeStep], changes: Sequence[Change], definitions: Definitions, victims: Iterable[str] = ()
+) -> frozenset[ChangeLoss]:
+    """Return what some changes and their `victims` lose beyond the `earlier` steps."""
+    made = changes_of(earlier)
+    return losses_of([*made, *changes], definitions, victims) - losses_of(made, definitions)
 
 
 def losses_of(

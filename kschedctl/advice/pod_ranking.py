@@ -12,12 +12,11 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import CandidateFix
-from kschedctl.advice.harms import gives_way
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import highest_risk
+from kschedctl.causes.steps.step import gives_way, highest_risk
 from kschedctl.objects.loss import LossKind
 
 _COST_PER_PREEMPTED_POD: Final = 0.5

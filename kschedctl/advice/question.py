@@ -3,7 +3,7 @@
 A question is one run of a command, such as "can n3 be drained?" or "does this release pass the gate?". A command may
 need several simulations to answer: a gate applies the release, and may then fail each node in turn.
 
-- `WholeQuestion` holds the command's inputs, and the callback that evaluates a result as the command does.
+- `TrialQuestion` holds the command's inputs, and the callback that evaluates a result as the command does.
 - `FailedSimulation` is one simulation that has made the answer no, such as the loss of n3.
 - `Failures` holds the results of such simulations with the steps of a fix so far. The generators in the `*_steps`
   modules read these results to propose the next step.
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.pod_search import PodSearch
+from kschedctl.causes.base import BlockCause
 from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
 from kschedctl.causes.steps.candidate import CandidateSteps
 from kschedctl.causes.steps.kinds import FixKind
@@ -34,6 +36,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.well_known import ZONE
+from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import waiting_for_volumes
@@ -117,8 +120,8 @@ class FailedSimulation(Struct, frozen=True):
         return "" if result.succeeds or result.unscheduled else result.obstacle
 
 
-class QuestionFailures(Struct, frozen=True):
-    """The simulations of one command that failed, such as the loss of node n3 in a gate.
+class FixOutcome(Struct, frozen=True):
+    """What fails when a question is asked, with or without a fix. `simulations` are the parts that trials can repeat.
 
     `is_blocked` is set if the command also fails for a reason that no simulation shows, such as a failed check.
     """
@@ -129,13 +132,24 @@ class QuestionFailures(Struct, frozen=True):
     """The workloads that a check refuses although the simulation gives them their pods."""
     keeps_cause: bool = False
     """Whether the failure behind `is_blocked` is still the one that the search set out to fix."""
-    options: Sequence[Steps] = ()
+    options: Sequence[Sequence[Steps]] = ()
     """For each failure that no simulation shows, the alternative steps that may fix it, the smallest first."""
+    remaining: frozenset[WorkloadKey] = frozenset()
+    """The workloads that are known to be blocked, apart from those in `simulations`."""
+    depends_on_order: bool = False
+    """Whether the command finds a failure in some orders of events only."""
+    obstacle: Wording | None = None
+    """Why the changes fail, if a report should say so. Its reason is empty if they have no effect at all."""
 
     @property
     def passes(self) -> bool:
         """Whether the answer is yes."""
         return not (self.simulations or self.is_blocked)
+
+
+STILL_FAILS: Final = FixOutcome(is_blocked=True)
+"""The failure that was worked on is gone, but the command has another."""
+NO_BETTER: Final = FixOutcome(is_blocked=True, keeps_cause=True)
 
 
 class TrialInputs(Struct, frozen=True):
@@ -148,7 +162,7 @@ class TrialInputs(Struct, frozen=True):
     def with_changes(
         self, changes: Sequence[Change], applies: Callable[[TopLevel], bool], pod_templates: PodTemplates | None
     ) -> TrialInputs:
-        """Apply each change to the manifests, the cluster or the autoscaler. See `WholeQuestion` for the rest."""
+        """Apply each change to the manifests, the cluster or the autoscaler. See `TrialQuestion` for the rest."""
         release = with_patches(self.release, changes, pod_templates)
         spec = replace(
             self.spec,
@@ -159,8 +173,8 @@ class TrialInputs(Struct, frozen=True):
         return TrialInputs(with_autoscaler_changes(self.session, changes), spec, release)
 
 
-class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
-    """What the user asked.
+class TrialQuestion(Struct, frozen=True, kw_only=True, dict=True):
+    """The user's question as simulations, which cost less to repeat than the command.
 
     Attributes:
         session: The cluster.
@@ -174,12 +188,11 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
             argument is whether trials are left to confirm them.
         proposals_of_blockers: Runs the checks on a result of `main`, and returns what each blocker proposes.
         find_failures_cycles: The scheduling cycles that `find_failures` takes.
-        misconfigured: The workloads for which more nodes would only work around a wrong setting.
+        causes: The diagnosed cause of each workload that has an unschedulable pod.
         closed_nodes: The nodes that the user made unschedulable before the question.
         applies: Selects the objects of the release that are simulated.
         restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
         mismatches: The comparisons that each blocked workload fails.
-        recorded_refusals: The workloads that the cluster shows to be refused, but no simulation or check does.
         rival_count: How many pending pods compete in the trials without belonging to the question.
         is_about_one_pod: Whether the command tries one pod, and says no if that needs preemption.
     """
@@ -190,18 +203,22 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     main: Question
     definitions: Definitions
     pod_templates: PodTemplates | None = None
-    find_failures: Callable[[SimulationResult, TrialInputs], QuestionFailures]
+    find_failures: Callable[[SimulationResult, TrialInputs], FixOutcome]
     blocked_pod: Callable[[SimulationResult, TrackedPod, bool], PodToFix | None] = lambda *_: None
     proposals_of_blockers: Callable[[SimulationResult, TrialInputs], Sequence[Sequence[Proposal]]] = lambda *_: ()
     find_failures_cycles: int = 0
-    misconfigured: frozenset[WorkloadKey] = frozenset()
+    causes: Mapping[WorkloadKey, BlockCause] = {}
     closed_nodes: frozenset[str] = frozenset()
     applies: Callable[[TopLevel], bool] = lambda _: True
     restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
     mismatches: Mapping[WorkloadKey, Sequence[Mismatch]] = {}
-    recorded_refusals: frozenset[WorkloadKey] = frozenset()
     rival_count: int = 0
     is_about_one_pod: bool = False
+
+    @cached_property
+    def misconfigured(self) -> frozenset[WorkloadKey]:
+        """The workloads for which more nodes would only work around a wrong setting, or would have the same fault."""
+        return frozenset(key for key, cause in self.causes.items() if cause.rules_out_more_nodes())
 
     @cached_property
     def what_changed(self) -> WhatChanged:
@@ -223,7 +240,7 @@ class Failures(Struct, frozen=True, dict=True):
     `results` has one entry for each of the `simulations`, in the same order.
     """
 
-    question: WholeQuestion
+    question: TrialQuestion
     inputs: TrialInputs
     steps: Steps
     simulations: Sequence[FailedSimulation]

@@ -14,12 +14,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.question import FailedSimulation, Failures, QuestionFailures, TrialInputs, WholeQuestion
-from kschedctl.causes.steps.step import Steps, changes_of
+from kschedctl.advice.fix import CandidateFix
+from kschedctl.advice.question import FailedSimulation, Failures, FixOutcome, TrialInputs, TrialQuestion
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_entries import change_entry
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.patch_formats import PatchPathError
 from kschedctl.whatif.orders import Attempt, Question, attempts, compare_orders, is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -44,15 +47,18 @@ class Trials:
     `pod_count` is how many pods the main simulation schedules. `first` is its result without a fix, if that is known.
     """
 
-    def __init__(self, question: WholeQuestion, pod_count: int, first: SimulationResult | None = None) -> None:
+    def __init__(self, question: TrialQuestion, pod_count: int, first: SimulationResult | None = None) -> None:
         self.question = question
         self._runs_left = _MAX_RUNS
         self._cycles_left = MAX_CYCLES
         self._cycles_per_run = self._estimate_cycles(pod_count)
         self._inputs: dict[str, TrialInputs] = {}
         self._results: dict[tuple[Question, str], SimulationResult] = {}
+        self._outcomes: dict[str, FixOutcome] = {}
+        self.pod_trials: dict[tuple[str, str], CandidateFix] = {}
+        """What the test for one pod has shown about a step, by the step's subject and text."""
         if first is not None:
-            self._results[question.main, _cache_key(())] = first
+            self._results[question.main, self._cache_key(())] = first
 
     def _estimate_cycles(self, pod_count: int) -> int:
         """Estimate the cost of a simulation that sets up the cluster's pods and then schedules `pod_count` pods."""
@@ -75,7 +81,7 @@ class Trials:
 
     def has_run(self, simulation: FailedSimulation, steps: Steps) -> bool:
         """Return whether a result is known, and so costs nothing."""
-        return (simulation.question, _cache_key(steps)) in self._results
+        return (simulation.question, self._cache_key(steps)) in self._results
 
     def refuses(self, steps: Steps) -> bool:
         """Return whether the API server would refuse one of the changes. That costs no simulation."""
@@ -101,17 +107,28 @@ class Trials:
 
     def result(self, question: Question, steps: Steps) -> SimulationResult:
         """Simulate a question with some steps."""
-        if (key := (question, _cache_key(steps))) not in self._results:
+        if (key := (question, self._cache_key(steps))) not in self._results:
             inputs = self._inputs_with(steps)
             self.spend(1)
             result = self._results[key] = question.run(inputs.session, self.question.options, inputs.spec)
             self._cycles_per_run = max(self._cycles_per_run, self._estimate_cycles(len(result.tasks)))
         return self._results[key]
 
-    def ask_question(self, steps: Steps) -> QuestionFailures:
-        """Ask the whole question with some steps."""
-        self._cycles_left -= self.question.find_failures_cycles
-        return self.question.find_failures(self.result(self.question.main, steps), self._inputs_with(steps))
+    def outcome(self, steps: Steps) -> FixOutcome:
+        """Run the main simulation with some steps, and check its result as the command does."""
+        if (key := self._cache_key(steps)) not in self._outcomes:
+            self._cycles_left -= self.question.find_failures_cycles
+            result = self.result(self.question.main, steps)
+            self._outcomes[key] = self.question.find_failures(result, self._inputs_with(steps))
+        return self._outcomes[key]
+
+    def ask(self, changes: Sequence[Change]) -> FixOutcome:
+        """Like `outcome`, as the `ask` of a command that does nothing but the main simulation and its checks."""
+        return self.outcome((ChangeStep(FixKind.EDIT, changes=tuple(changes)),))
+
+    def can_try(self, simulation: FailedSimulation, steps: Steps) -> bool:
+        """Return whether a trial is either cached or within the budget."""
+        return self.runs_left >= MIN_RUNS or self.has_run(simulation, steps)
 
     def other_orders(self, simulations: Sequence[FailedSimulation], steps: Steps) -> list[FailedSimulation]:
         """Check whether the first of `simulations`, which passes with `steps`, fails in another order of events.
@@ -141,22 +158,21 @@ class Trials:
         unordered = simulation.unordered or simulation.question
         ordered = Question(partial(_run_in_order, unordered, failure.order))
         if failure.result is not None:
-            self._results[ordered, _cache_key(steps)] = failure.result
+            self._results[ordered, self._cache_key(steps)] = failure.result
         return replace(simulation, question=ordered, unordered=unordered)
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
         """Return the question's inputs with the changes of some steps."""
-        if (key := _cache_key(steps)) not in self._inputs:
+        if (key := self._cache_key(steps)) not in self._inputs:
             question = self.question
             changes = [question.definitions.as_sent(change) for step in steps for change in step.changes]
             unchanged = TrialInputs(question.session, question.spec, question.definitions.release)
             self._inputs[key] = unchanged.with_changes(changes, question.applies, question.pod_templates)
         return self._inputs[key]
 
-
-def _cache_key(steps: Steps) -> str:
-    """Identify steps by their changes, so that steps which differ only in wording share a trial."""
-    return repr([change_entry(change) for step in steps for change in step.changes])
+    def _cache_key(self, steps: Steps) -> str:
+        """Identify steps by their changes, so that steps which differ only in wording share a trial."""
+        return repr([change_entry(self.question.definitions.as_sent(change)) for change in changes_of(steps)])
 
 
 def _run_in_order(
@@ -165,3 +181,8 @@ def _run_in_order(
     """Simulate in the given order of events. Fall back to the input's order if that attempt has no result."""
     (attempt,) = attempts(question, session, options, spec, [order])
     return attempt.result or question.run(session, options, spec)
+
+
+def without_preemption(question: Question) -> Question:
+    """Return a simulation in which the pods that would preempt others stay pending."""
+    return Question(lambda session, options, spec: question.run(session, replace(options, preemption=False), spec))

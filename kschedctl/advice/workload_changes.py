@@ -13,11 +13,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import commands_of_change
 from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.advice.fix import CandidateFix, Fix, FixReach, PodDisplacement
+from kschedctl.advice.fix import CandidateFix, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import (
@@ -46,35 +45,6 @@ from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 
 _KEEP_PENDING_PODS: Final = ("StatefulSet", "ReplicaSet", "ReplicationController")
 """The controllers that may not replace a pending pod when their template changes."""
-
-
-def in_workload_objects(fixes: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> Iterator[Fix]:
-    """Yield the candidates that can be made in the objects that define the pod, and that admission lets through."""
-    for fix in fixes:
-        if target.can_apply(fix.steps):
-            step = change_step(fix, target, definitions)
-            if not definitions.refuses(step.changes):
-                yield Fix(
-                    (step,),
-                    cost=fix.cost,
-                    verification=fix.verification,
-                    trial_risk=fix.trial_risk,
-                    reach=fix.reach,
-                    depends_on_order=fix.depends_on_order,
-                    scope="workload",
-                    definitions=definitions,
-                    target=target,
-                    candidates=fix.steps,
-                )
-
-
-def one_pod_fixes(fixes: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
-    """Return finished fixes for candidates that were tested with only one pod.
-
-    That test is complete for a bare pod. The fixes for any other pod are marked as verified for one pod only.
-    """
-    reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
-    return [replace(fix, reach=reach) for fix in in_workload_objects(fixes, target, definitions)]
 
 
 def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions) -> ChangeStep:

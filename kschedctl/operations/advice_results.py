@@ -23,21 +23,21 @@ _SEE_SETTINGS: Final = "Run this again with -o wide, which lists the settings be
 
 
 class AdviceResult(Struct, frozen=True):
-    """The result of testing one proposal.
-
-    Attributes:
-        source: The cause or finding whose advice it is.
-        proposal: The changes.
-        passes: Whether they remove that problem without leading to another.
-        fix: Those changes as a fix, unless they fail or only serve as a test.
-        obstacle: The other problem, with its own advice. Without one, changes that fail have had no effect.
-    """
+    """A `proposal`, the cause or finding that is its `source`, and the `fix` that its test has given."""
 
     source: BlockedCause | Caveat
     proposal: Proposal
-    passes: bool = False
-    fix: Fix | None = None
-    obstacle: Wording | None = None
+    fix: Fix
+
+    @property
+    def passes(self) -> bool:
+        """Whether the changes remove that problem without leading to another."""
+        return self.fix.removes_cause
+
+    @property
+    def obstacle(self) -> Wording | None:
+        """The other problem, with its own advice. Without one, changes that fail have had no effect."""
+        return self.fix.obstacle if self.fix.obstacle and self.fix.obstacle.reason else None
 
     def concerns(self, source: BlockedCause | Caveat) -> bool:
         """Return whether a cause or finding gives this advice. A cause may repeat the words of a finding."""
@@ -53,7 +53,7 @@ class AdviceResults(Struct, frozen=True):
     @property
     def fixes(self) -> list[Fix]:
         """The proposals that have become fixes."""
-        return [result.fix for result in self.results if result.fix]
+        return [result.fix for result in self.results if result.passes and not result.proposal.is_test_only]
 
     def only_failures(self) -> AdviceResults:
         """Return the results of the proposals that lead to another problem."""
@@ -98,7 +98,7 @@ def reason_of(source: BlockedCause | Caveat) -> str:
 
 def _revised(source: _Source, result: AdviceResult) -> _Source:
     proposal = result.proposal
-    if result.passes and result.fix is None:
+    if result.passes and proposal.is_test_only:
         is_as_tested = isinstance(source, BlockedCause) and source.next_step.startswith(proposal.instruction)
         return replace(source, next_step_tested=True) if is_as_tested else source
     if proposal.is_workaround:  # It is now either a fix, or known to fail.

@@ -8,24 +8,21 @@ does not, the report says so, and first asks for what the pod then lacks.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import cached_property
 from itertools import islice
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
-from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.proposal_steps import step_of_proposal
+from kschedctl.advice.question import NO_BETTER, FixOutcome
+from kschedctl.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.advice_results import AdviceResult, AdviceResults, reason_of
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.questions import definitions_of, tested_advice
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer, predicted_state
@@ -55,7 +52,7 @@ class _Problem(Struct, frozen=True):
         return self.source.code == earlier.source.code and (has_same_workloads or self.clause == earlier.clause)
 
 
-class AdviceTrials(Struct, frozen=True, dict=True):
+class AdviceTrials(Struct, frozen=True):
     """Tests the advice for one question. `ask_with` answers it with further changes, and searches for no fixes."""
 
     cluster: Cluster
@@ -70,49 +67,51 @@ class AdviceTrials(Struct, frozen=True, dict=True):
         results = []
         for problem, proposals in islice(_untested(answer), _MAX_TESTED):
             others = [failure for failure in failures if failure != problem]
-            alternatives: list[AdviceResult] = []
-            for proposal in proposals[:_MAX_ALTERNATIVES]:
-                with candidate_errors():
-                    alternatives += filter(None, [self._test(proposal, problem, others)])
-            results += [result for result in alternatives if result.passes] or alternatives[:1]
+            results += self._results(proposals[:_MAX_ALTERNATIVES], problem, others)
         return AdviceResults(results)
 
-    @cached_property
-    def _definitions(self) -> Definitions:
-        cluster = self.cluster
-        admission = FixAdmission(cluster.session, self.release, pod_templates=cluster.pod_templates)
-        return Definitions(self.release, cluster.records.store, admission=admission)
+    def _results(
+        self, proposals: Sequence[Proposal], problem: _Problem, others: Sequence[_Problem]
+    ) -> list[AdviceResult]:
+        """Return the results of the proposals that pass, or else of the first that is known to fail."""
+        definitions = definitions_of(self.cluster, self.release)
+        steps = []
+        proposal_by_changes = {}
+        for proposal in proposals:
+            if (step := step_of_proposal(proposal, definitions)) and definitions.can_make(step.changes):
+                steps.append(step)
+                proposal_by_changes[repr(list(map(definitions.as_sent, step.changes)))] = proposal
 
-    def _test(self, proposal: Proposal, problem: _Problem, others: Sequence[_Problem]) -> AdviceResult | None:
-        """Test a proposal for one problem beside `others`. Return None if the answer shows nothing about it."""
-        definitions = self._definitions
-        step = step_of_proposal(proposal, definitions)
-        if step is None or not definitions.can_make(step.changes):
-            return None
-        after = self.ask_with([definitions.as_sent(change) for change in step.changes])
-        remaining = _failures(after)
-        unexplained = [failure for failure in remaining if not any(map(failure.is_like, others))]
-        failed = AdviceResult(problem.source, proposal)
-        for failure in unexplained:
-            source = failure.source
-            if reason_of(source) != reason_of(problem.source) and proposal not in source.proposals:
-                return replace(failed, obstacle=_as_obstacle(failure, after.caveats))
-        if unexplained:  # A problem with other proposals than before may be partly solved.
-            return failed if any(proposal in failure.source.proposals for failure in unexplained) else None
-        if any(problem.workloads & failure.workloads or not problem.workloads for failure in remaining):
-            # The report names that other problem already. A repair is still needed, but a workaround gains nothing.
-            return failed if proposal.is_workaround and problem.workloads else None
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            outcome = _outcome(self.ask_with(changes), proposal_by_changes[repr(changes)], problem, others)
+            return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
-        doubts = ranked_doubts(after.caveats)
-        passes = after.simulated == "yes" and not remaining
-        if not (passes or remaining) or _keeps_doubt(problem.source, doubts) or definitions.refuses(step.changes):
-            return None
-        if proposal.is_test_only:
-            return AdviceResult(problem.source, proposal, passes=True)
-        outcome = CommandAnswer(passes, depends_on_order=any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts))
-        helped = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in problem.workloads]
-        fix = answered((step,), helped, definitions, outcome, "question")
-        return AdviceResult(problem.source, proposal, passes=True, fix=fix)
+        blocked = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in problem.workloads]
+        fixes = tested_advice(tuple(steps), definitions, ask, blocked)
+        results = [AdviceResult(problem.source, proposal_by_changes[repr(fix.changes)], fix) for fix in fixes]
+        return [result for result in results if result.passes] or results[:1]
+
+
+def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Sequence[_Problem]) -> FixOutcome:
+    """Return what the answer `after` a proposal shows about its problem. The `others` were there before."""
+    remaining = _failures(after)
+    unexplained = [failure for failure in remaining if not any(map(failure.is_like, others))]
+    no_effect = replace(NO_BETTER, obstacle=Wording(""))
+    for failure in unexplained:
+        source = failure.source
+        if reason_of(source) != reason_of(problem.source) and proposal not in source.proposals:
+            return replace(NO_BETTER, obstacle=_as_obstacle(failure, after.caveats))
+    if unexplained:  # A problem with other proposals than before may be partly solved.
+        return no_effect if any(proposal in failure.source.proposals for failure in unexplained) else NO_BETTER
+    if any(problem.workloads & failure.workloads or not problem.workloads for failure in remaining):
+        # The report names that other problem already. A repair is still needed, but a workaround gains nothing.
+        return no_effect if proposal.is_workaround and problem.workloads else NO_BETTER
+
+    doubts = ranked_doubts(after.caveats)
+    if not (after.simulated == "yes" or remaining) or _keeps_doubt(problem.source, doubts):
+        return NO_BETTER
+    has_race = any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts)
+    return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race)
 
 
 def has_untested_advice(answer: Answer) -> bool:

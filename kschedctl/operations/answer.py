@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -33,11 +33,9 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
     from kschedctl.causes.base import BlockedWorkload
-    from kschedctl.operations.fixes import Advice
+    from kschedctl.operations.questions import Advice, Ask
 
 ReportT = TypeVar("ReportT", bound=DiagnosedReport)
-
-_MAX_FIXES_ASKED_AGAIN: Final = 2
 
 
 class SimulatedQuestion(Struct, frozen=True, kw_only=True):
@@ -201,28 +199,32 @@ class DiagnosedQuestion(Generic[ReportT]):
             return any(caveat.blocks and caveat.suggests_changes for caveat in self.report.all_caveats())
         return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
 
-    def _advice(self, prepared: PreparedSimulation) -> Advice:
-        from kschedctl.operations.fixes import Advice
+    def _advice(self, prepared: PreparedSimulation, ask: Ask | None = None) -> Advice:
+        from kschedctl.operations.questions import Advice
 
         question = self._question
-        return Advice(prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials)
+        return Advice(
+            prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials, ask=ask
+        )
 
     def _fixes_asked_again(
         self, prepared: PreparedSimulation, ask_again: Callable[[PreparedSimulation], DiagnosedReport]
     ) -> list[Fix]:
         """Return the fixes for the simulations with which the command itself finds no blocked workload."""
-        from kschedctl.advice.answers import CommandAnswer, within
+        from kschedctl.advice.question import NO_BETTER, FixOutcome
 
-        verified = []
+        asked: list[Sequence[Change]] = []
+
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            if self._question.supplies_nodes and any(isinstance(change, AddNode) for change in changes):
+                return NO_BETTER
+            asked.append(changes)
+            report = ask_again(prepared.for_trial_of(changes))
+            return NO_BETTER if report.blocked_workloads else FixOutcome(is_blocked=report.verdict == "no")
+
         with candidate_errors():
-            fixes = [fix for fix in self._advice(prepared).fixes if fix.is_complete]
-            if self._question.supplies_nodes:
-                fixes = [fix for fix in fixes if not any(isinstance(change, AddNode) for change in fix.changes)]
-            for fix in fixes[:_MAX_FIXES_ASKED_AGAIN]:
-                report = ask_again(prepared.for_trial_of(fix.changes))
-                if not report.blocked_workloads:
-                    verified.append(within(fix, CommandAnswer(passes=report.verdict != "no")))
-        return verified
+            return [fix for fix in self._advice(prepared, ask).fixes if fix.changes in asked]
+        return []
 
 
 def diagnosed_simulation(prepared: PreparedSimulation, spec: SimulationSpec) -> SimulationResult:

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
+from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
 from kschedctl.advice.trials import trial_options
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.edits import Reference
@@ -19,8 +19,8 @@ from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fixes import failures_of_checks
 from kschedctl.operations.pod_selection import PodEvaluationRequest
+from kschedctl.operations.questions import failures_of_checks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -141,10 +141,10 @@ class AskedPods(Struct, frozen=True, dict=True):
             release=self.release,
         )
 
-    def find_failures(self, result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
-        """See `WholeQuestion.find_failures`."""
+    def find_failures(self, result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
+        """See `TrialQuestion.find_failures`."""
         if self.simulation.problem(result):
-            return QuestionFailures([self.simulation])
+            return FixOutcome([self.simulation])
         caveats = [*self.cluster.summary.caveats, *self._checks_of_refused(result, inputs.release)]
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
         fits_alone = deletes_old_pods or all(self._fit_alone(inputs))

@@ -14,8 +14,9 @@ from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.pod_search import Allows, any_steps, prepare_pod_search
 from kschedctl.advice.question import PodToFix
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.advice.sources.question_steps import autoscale_step
 from kschedctl.causes.base import BlockCause, FixOrder
-from kschedctl.causes.steps.candidate import CandidateSteps
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
@@ -34,6 +35,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Ownership
 from kschedctl.workloads.workload import replica_count
@@ -153,3 +155,18 @@ def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> 
         )
 
     return allows
+
+
+def with_autoscaler_step(blocked: PodToFix, scale_up: ScaleUpOutcome | None, session: Session) -> PodToFix:
+    """Add "let the autoscaler add nodes" to a pod's candidates, if the preview `scale_up` shows that to be enough."""
+
+    def is_own(pod: TrackedPod) -> bool:
+        return pod.workload == blocked.workload or pod.name == blocked.pod.full_name
+
+    if scale_up is None or blocked.pod_search is None or session.autoscaling.enabled or not scale_up.scale_up.nodes:
+        return blocked
+    nodes = [pod.node for pod in scale_up.scheduled if pod.node and is_own(pod)]
+    if not nodes or any(map(is_own, scale_up.unscheduled)):
+        return blocked
+    step = replace(CandidateStep.from_step(autoscale_step(scale_up)), fits_on=min(nodes))
+    return replace(blocked, own_steps=(step, *blocked.own_steps))

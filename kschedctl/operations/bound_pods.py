@@ -49,15 +49,12 @@ class StartFixes:
         """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
         if reason.rule not in _FIXABLE_RULES or reason.blocker is None or not self._searches_left:
             return []
-        from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
-        from kschedctl.operations.root_fixes import fixes_by_deletion, fixes_in_template
+        from kschedctl.operations.pod_questions import fixes_by_replacement, fixes_for_all  # rarely needed
         from kschedctl.reports.suggest.build import fix_report
 
         self._searches_left -= 1
-        if reason.rule == OLD_REVISION:
-            return fixes_by_deletion(self._cluster, workload, reason.blocker, reason.next_step)
-        if reason.rule == UNBOUND_CLAIM_RULE:
-            return fixes_in_template(self._cluster, workload, reason)
+        if reason.rule != MULTI_ATTACH_RULE:
+            return list(map(fix_report, fixes_by_replacement(self._cluster, workload, reason)))
         return [fix_report(fix) for fix in fixes_for_all(self._cluster, (), [workload]) if fix.is_complete]
 
 

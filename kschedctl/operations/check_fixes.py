@@ -8,11 +8,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import STILL_FAILS, CommandAnswer, for_all_failures, within
 from kschedctl.advice.fix import Fix
+from kschedctl.advice.question import STILL_FAILS, FixOutcome
+from kschedctl.advice.search.proof import limited_by
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.operations.advice_results import AdviceResults
 from kschedctl.operations.advice_trials import AdviceTrials
+from kschedctl.operations.questions import fix_for_all_parts
 from kschedctl.operations.risk_fixes import fixes_for_group
 from kschedctl.operations.risks import ClusterRisks, FoundRisk
 from kschedctl.reports.check.model import Check, WorkloadRisk
@@ -47,7 +49,7 @@ def with_fixes(
             report = _with_revised_advice(report, results)
             fixes_by_group[index] = results.fixes
     if report.failing:
-        fixes_by_group = [[within(fix, STILL_FAILS) for fix in group_fixes] for group_fixes in fixes_by_group]
+        fixes_by_group = [[limited_by(fix, STILL_FAILS) for fix in group_fixes] for group_fixes in fixes_by_group]
     combined = _combined_fix(report, fixes_by_group, check_with) if is_small else None
     if combined is not None and combined.is_complete:
         fixes_by_group = [
@@ -99,14 +101,14 @@ def _with_revised_advice(report: Check, results: AdviceResults) -> Check:
 def _combined_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]], check_with: CheckWith) -> Fix | None:
     """Combine the first fixes of the failing groups, and verify them by running the whole check again."""
 
-    def ask(changes: Sequence[Change]) -> CommandAnswer:
+    def ask(changes: Sequence[Change]) -> FixOutcome:
         after = check_with(changes)
         has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
-        return CommandAnswer(passes=after.verdict != "no", depends_on_order=has_race)
+        return FixOutcome(is_blocked=after.verdict == "no", depends_on_order=has_race)
 
     failing_groups = {risk.group for risk in report.failing}
     first_fixes = [fixes[0] for index, fixes in enumerate(fixes_by_group) if fixes and index in failing_groups]
-    return for_all_failures(first_fixes, ask) if first_fixes else None
+    return fix_for_all_parts(first_fixes, ask)
 
 
 def _merged_by_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]]) -> Check:

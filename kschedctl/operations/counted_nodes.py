@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.search.proof import restated
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.phrases import plural
@@ -32,8 +33,8 @@ def node_fixes(
         f"Add {plural(sum(addition.count for addition in additions), 'node')}",
         changes=tuple(additions),
     )
-    answer = CommandAnswer(
-        passes=not any(caveat.blocks for caveat in caveats),
+    outcome = FixOutcome(
+        is_blocked=any(caveat.blocks for caveat in caveats),
         depends_on_order=any(caveat.code == "order-dependent" for caveat in caveats),
     )
-    return [fix_report(answered((step,), helps, Definitions(ManifestSet(), cluster), answer))]
+    return [fix_report(restated(step, helps, Definitions(ManifestSet(), cluster), outcome))]

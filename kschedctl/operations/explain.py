@@ -294,7 +294,7 @@ def _with_fixes(
     is_rejected = _wants_fixes(report, request) and not (is_refused and report.outcome == "Gated")
     if not (is_rejected or is_refused):
         return report
-    from kschedctl.operations.pod_fixes import fixes_for_pod, fixes_for_refused_pod  # only a failure needs them
+    from kschedctl.operations.pod_questions import fixes_for_pod, fixes_for_refused_pod  # only a failure needs them
     from kschedctl.reports.compat_keys import with_pod_fixes
 
     announce_failure(request.cluster, observer)
@@ -304,7 +304,7 @@ def _with_fixes(
     if (is_refused or report.outcome == "Invalid") and not fixes:
         fixes = fixes_for_refused_pod(request, report)
     elif is_rejected and (root := next((entry.root for entry in report.blocked_workloads), None)):
-        from kschedctl.operations.root_fixes import fixes_at_root
+        from kschedctl.operations.pod_questions import fixes_at_root
 
         fixes[:0] = fixes_at_root(request, root)
     return with_pod_fixes(report, fixes).with_only_savable_fixes()

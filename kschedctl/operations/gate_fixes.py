@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, for_all_failures
 from kschedctl.advice.fix import Fix
+from kschedctl.advice.question import STILL_FAILS, FixOutcome
 from kschedctl.observer import Observer
 from kschedctl.operations.advice_results import AdviceResults
 from kschedctl.operations.advice_trials import AdviceTrials
 from kschedctl.operations.gate_scenario import ScenarioRun, report_of_runs
+from kschedctl.operations.questions import fix_for_all_parts
 from kschedctl.reports.compat_keys import with_further_fixes
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer
@@ -21,8 +21,6 @@ from kschedctl.whatif.changes.changes import Change
 
 Rerun = Callable[[Sequence[Change]], ScenarioRun]
 """Runs one scenario again with the changes of a fix."""
-
-_MAX_FIXES_TRIED_ALONE: Final = 3
 
 
 def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun], observer: Observer) -> Gate:
@@ -82,8 +80,8 @@ def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fi
     firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
     is_promising = all(fix.is_complete for fix in firsts)
 
-    def ask(changes: Sequence[Change]) -> CommandAnswer:
-        return CommandAnswer(is_promising and all(rerun(changes).report.passed for rerun in reruns))
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        return FixOutcome() if is_promising and all(rerun(changes).report.passed for rerun in reruns) else STILL_FAILS
 
-    best = for_all_failures(firsts, ask, _MAX_FIXES_TRIED_ALONE)
-    return [best, *(fix for fix in fixes if fix.changes != best.changes)]
+    best = fix_for_all_parts(firsts, ask)
+    return [best, *(fix for fix in fixes if fix.changes != best.changes)] if best else list(fixes)

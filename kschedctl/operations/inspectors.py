@@ -53,7 +53,7 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.pod_search import prepare_pod_search
-    from kschedctl.advice.workload_changes import one_pod_fixes
+    from kschedctl.advice.search.proof import one_pod_fixes
     from kschedctl.reports.compat_keys import with_pod_fixes
 
     searches = iter(range(_MAX_SEARCHES))

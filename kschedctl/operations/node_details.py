@@ -90,9 +90,9 @@ def _fixes_for_node(
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
     from kschedctl.advice.pod_search import preferences_for_node, suggestions_for_node
-    from kschedctl.advice.workload_changes import one_pod_fixes
+    from kschedctl.advice.search.proof import one_pod_fixes
     from kschedctl.causes.steps.context import as_unbound_pod
-    from kschedctl.operations.pod_fixes import candidates_for
+    from kschedctl.operations.pod_questions import candidates_for
 
     session = request.cluster.session
     row = decision.cluster.nodes.row_of[node_name]

@@ -43,8 +43,7 @@ def repeat_question(
     comparison = compare_orders(question, session, options, spec, first)
     repeated = RepeatedQuestion()
     if comparison is not None:
-        release = ManifestSet(tuple(spec.manifests))
-        fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first(), release)
+        fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first())
         repeated = next(
             (RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison)
         )
@@ -67,29 +66,14 @@ def _fixes_for_all_orders(
     options: SchedulingOptions,
     spec: SimulationSpec,
     first: SimulationResult,
-    release: ManifestSet,
 ) -> list[tuple[Fix, str]]:
     """Return at most one fix, with its steps as a clause."""
     if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
         return []
-    from kschedctl.advice.definitions import Definitions  # most questions do not depend on the order
-    from kschedctl.advice.fix_admission import FixAdmission
-    from kschedctl.advice.question import QuestionFailures, WholeQuestion
-    from kschedctl.advice.search import FixSearch
-    from kschedctl.advice.trials import Trials, trial_options
+    from kschedctl.operations.questions import fix_for_all_orders  # most questions do not depend on the order
     from kschedctl.reports.suggest.build import fix_report
 
-    question = WholeQuestion(
-        session=session,
-        options=replace(trial_options(options), orders=len(comparison.orders)),
-        spec=replace(spec, record_events=False, measures_slack=True),
-        main=comparison.question,
-        definitions=Definitions(
-            release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
-        ),
-        find_failures=lambda result, _: QuestionFailures(is_blocked=bool(comparison.question.problem(result))),
-    )
-    if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
+    if (fix := fix_for_all_orders(comparison, session, options, spec, first)) is None:
         return []
     steps = fix_report(fix).steps
     return [(fix, " and ".join(lower_first(step.text) for step in steps))]
@@ -102,13 +86,14 @@ def order_fixes(
     """Report the fix with which a question passes in all orders, if one was found. It does not lift a blocker."""
     if repeated.changes is None:
         return []
-    from kschedctl.advice.answers import CommandAnswer, within
     from kschedctl.advice.definitions import Definitions
     from kschedctl.advice.fix_admission import FixAdmission
+    from kschedctl.advice.question import FixOutcome
+    from kschedctl.advice.search.proof import limited_by
     from kschedctl.reports.suggest.build import fix_report
 
     definitions = Definitions(
         release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
     )
-    answer = CommandAnswer(passes=verdict != "no" or not first.succeeds)
-    return [fix_report(within(replace(repeated.changes, definitions=definitions), answer))]
+    outcome = FixOutcome(is_blocked=verdict == "no" and first.succeeds)
+    return [fix_report(limited_by(replace(repeated.changes, definitions=definitions), outcome))]

@@ -8,9 +8,10 @@ from collections.abc import Container, Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.search.proof import restated
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.errors import UsageError
@@ -371,5 +372,5 @@ def _fixes(change: ReplacePool, report: NodePlan, pool: PoolReplacement, planned
     consequence = "That restarts the pods of the old nodes." if pool.removed else "No pod moves."
     step = ChangeStep(FixKind.NEW_NODE, action_text(pool), changes=(change,), consequence=consequence)
     is_racing = any(caveat.code == ORDER_DEPENDENT.id for caveat in report.cluster.caveats)
-    answer = CommandAnswer(passes=True, depends_on_order=is_racing)
-    return [fix_report(answered((step,), (), Definitions(ManifestSet(), planned.api_state.loaded), answer))]
+    outcome = FixOutcome(depends_on_order=is_racing)
+    return [fix_report(restated(step, (), Definitions(ManifestSet(), planned.api_state.loaded), outcome))]

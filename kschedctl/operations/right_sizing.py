@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.search.proof import restated
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.findings.checks.right_sizing import RIGHT_SIZE_PLACEMENT
@@ -52,5 +53,5 @@ def _patches_as_fix(plan: RightSizedPlan, prepared: PreparedSimulation) -> list[
     )
     admission = FixAdmission(prepared.cluster.session, prepared.release)
     definitions = Definitions(prepared.release, api_state.loaded, admission=admission)
-    answer = CommandAnswer(passes=bool(plan.both.removals), depends_on_order=bool(plan.doubt))
-    return [fix_report(answered((step,), (), definitions, answer))]
+    outcome = FixOutcome(is_blocked=not plan.both.removals, depends_on_order=bool(plan.doubt))
+    return [fix_report(restated(step, (), definitions, outcome))]

@@ -8,32 +8,31 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
-from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
+from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.causes.pods.replicas_together import spread_candidates
 from kschedctl.causes.stages.controllers import ReplicasTogether
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied
-from kschedctl.operations.fixes import Advice
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.pod_fixes import fixes_for_all
+from kschedctl.operations.pod_questions import fixes_for_all
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.questions import Advice, definitions_of, fixes_among
 from kschedctl.operations.risk_causes import Diagnoser
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.search import affected_workloads
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_SIMULATIONS: Final = 3
@@ -79,12 +78,12 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         risk.kind for risk in group if risk.kind in (kind, DisruptionKind.ROLLOUT) or not group[0].blocked.reasons
     )
 
-    def find_failures(result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
+    def find_failures(result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
         if main.problem(result):
-            return QuestionFailures([main])
+            return FixOutcome([main])
         settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
         if _NEW_PODS.problem(settled):
-            return QuestionFailures([_NEW_PODS])
+            return FixOutcome([_NEW_PODS])
         suspects = _suspect_targets(risks, group)
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
         failing = dict.fromkeys(
@@ -99,7 +98,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
             for disruption in failing
             if disruption.target in nodes or not settled.api_state.find(Node, disruption.target)
         ]
-        return QuestionFailures(
+        return FixOutcome(
             list(map(simulation_of, repeatable[:_MAX_SIMULATIONS])),
             is_blocked=bool(failing and not repeatable),
             keeps_cause=True,
@@ -145,22 +144,17 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key:
     store = risks.settled.api_state
     workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
     deployments = [workload for workload in workloads if isinstance(workload, Deployment)][:_MAX_SPREAD_WORKLOADS]
-    definitions = Definitions(ManifestSet(), store.loaded, admission=FixAdmission(cluster.session, ManifestSet()))
-    untried = {
-        workload_key(deployment): [
-            step for step in spread_candidates(deployment, topology_key) if not definitions.refuses(step.changes)
-        ]
-        for deployment in deployments
-    }
+    options = [[(step,) for step in spread_candidates(deployment, topology_key)] for deployment in deployments]
     kinds = [DisruptionKind.NOW, DisruptionKind.ROLLOUT, DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN, group[0].kind]
-    while steps := {key: candidates[0] for key, candidates in untried.items() if candidates}:
-        changed = with_changes_applied(cluster, [step.changes[0] for step in steps.values()])
+    keys = frozenset(risk.workload for risk in group)
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        changed = with_changes_applied(cluster, changes)
+        patched = {reference_key(change.reference) for change in changes if isinstance(change, JsonPatch)}
         settled = simulate(changed.session, risks.settled.session.scheduler.options, SimulationSpec())
-        after = ClusterRisks(changed, settled, _among(steps), risks.fail_mode, is_review=True)
-        if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(kinds)) if not risk.is_expected}):
-            left = frozenset(risk.workload for risk in group) - steps.keys()
-            answer = CommandAnswer(passes=not left, remaining=left)
-            return [answered(tuple(steps.values()), steps, definitions, answer, "question")]
-        for key in at_risk:
-            del untried[key][0]
-    return []
+        after = ClusterRisks(changed, settled, _among(patched), risks.fail_mode, is_review=True)
+        at_risk = {risk.workload for risk in after.find(dict.fromkeys(kinds)) if not risk.is_expected}
+        left = (keys - patched) | at_risk
+        return FixOutcome(is_blocked=bool(left), keeps_cause=True, remaining=left)
+
+    return fixes_among(options, definitions_of(cluster), ask, keys)

@@ -11,23 +11,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.apiserver.request import Refused
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, changes_of
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.objects.node import Node
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.questions import definitions_of, fixes_among
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.risks.disruption import has_rollouts
@@ -76,20 +76,19 @@ def _with_trial(
     session: Session,
     spec: SimulationSpec,
 ) -> ScaleDownReport:
-    changed = replace(spec, changes=[*spec.changes, *changes_of(steps)], ignore_pending=True)
-    result = simulate(session, prepared.scheduling, changed)
-    api_state = result.api_state
-    node = api_state.find(Node, report.node)
-    if (
-        node is None
-        or not result.succeeds
-        or any(isinstance(objection, Refused) for objection in api_state.objections)
-    ):
-        return replace(report, fix_fails=True)
-    if any(outcome.blockers for outcome in ScaleDownRules(api_state).explain_each([node])):
-        return replace(report, fix_fails=True)
-    definitions = Definitions(prepared.release, api_state.loaded, admission=FixAdmission(session, prepared.release))
-    return replace(report, fix=fix_report(answered(steps, (), definitions, CommandAnswer(passes=True))))
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        changed = replace(spec, changes=[*spec.changes, *changes], ignore_pending=True)
+        result = simulate(session, prepared.scheduling, changed)
+        api_state = result.api_state
+        node = api_state.find(Node, report.node)
+        is_refused = any(isinstance(objection, Refused) for objection in api_state.objections)
+        if node is None or is_refused or not result.succeeds:
+            return NO_BETTER
+        is_kept = any(outcome.blockers for outcome in ScaleDownRules(api_state).explain_each([node]))
+        return NO_BETTER if is_kept else FixOutcome()
+
+    fixes = fixes_among([[steps]], definitions_of(prepared.cluster, prepared.release), ask, scope="result")
+    return replace(report, fix=fix_report(fixes[0])) if fixes else replace(report, fix_fails=True)
 
 
 def _remove_node_annotation(blocker: ScaleDownReason, report: ScaleDownReport, _: ApiState) -> Iterator[ChangeStep]:

@@ -9,18 +9,17 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix
-from kschedctl.advice.placement_steps import placement_steps
-from kschedctl.advice.question import FailedSimulation, QuestionFailures, TrialInputs
+from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.advice.sources.placement_steps import placement_steps
+from kschedctl.advice.trials import without_preemption
 from kschedctl.causes.base import named
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.operations.fixes import Advice, failures_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.questions import Advice, failures_of_checks
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Blocked, Caveat
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.session import Session
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
@@ -30,7 +29,7 @@ from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.upgradable import run_upgrade
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.stalled_rollouts import simulate_and_resume
 
 _MAX_TRIALS: Final = 3
@@ -63,7 +62,7 @@ def scenario_advice(
     )
     known = {caveat.code for caveat in excused}
 
-    def find_failures(result: SimulationResult, trial: TrialInputs) -> QuestionFailures:
+    def find_failures(result: SimulationResult, trial: TrialInputs) -> FixOutcome:
         results = outcomes
         question = replace(baseline.question, changes=result.spec.changes)
         changed = replace(
@@ -85,7 +84,8 @@ def scenario_advice(
         ]
         if failed:
             placements = [] if simulations else placement_steps(failed, expectations, result.api_state)
-            return QuestionFailures(simulations, is_blocked=not simulations, options=placements)
+            misplaced = frozenset(outcome.workload for outcome in failed if placements and outcome.workload)
+            return FixOutcome(simulations, is_blocked=not simulations, options=placements, remaining=misplaced)
         if result is first:
             return failures_of_checks(blockers, result)
         settled = replace(prepared, release=trial.release).settled(result)
@@ -119,7 +119,7 @@ def failed_simulations(
     simulations = (
         simulation for outcome in failed for simulation in _disruption_simulations(outcome, expectations, result)
     )
-    main = Question(_without_preemption) if expectations.no_preemption else Question()
+    main = without_preemption(Question()) if expectations.no_preemption else Question()
     return [main, *(simulation.question for simulation in simulations)]
 
 
@@ -149,11 +149,7 @@ def _release_simulations(
     if violations and simulation.problem(result):
         yield simulation
     elif any(outcome.rule == ExpectationRule.NO_PREEMPTION for outcome in failed):
-        yield replace(simulation, question=Question(_without_preemption), is_hypothetical=True)
-
-
-def _without_preemption(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
-    return simulate(session, replace(options, preemption=False), spec)
+        yield replace(simulation, question=without_preemption(Question()), is_hypothetical=True)
 
 
 def _disruption_simulations(

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.best_effort import best_effort, candidate_errors, fix_errors
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.waits import waiting_finding
@@ -17,7 +17,7 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.wording import Wording
+from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.bound_pods import StartFixes, bound_pod_reports, with_first_advice_tested
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_request
@@ -39,7 +39,7 @@ from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.simulation.stages import BlockCode, Stage
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
@@ -97,8 +97,9 @@ def explain_missing_first(
 @best_effort
 def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
     """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
-    from kschedctl.advice.answers import CommandAnswer, within
-    from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+    from kschedctl.advice.question import FixOutcome
+    from kschedctl.advice.search.proof import limited_by
+    from kschedctl.operations.pod_questions import fixes_for_all  # most reports need no simulation
     from kschedctl.reports.suggest.build import fix_report
 
     requested = [
@@ -121,9 +122,10 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     lacking = (report.shortfall for report in reports if report.shortfall)
     owners = (shortfall.workload for shortfall in lacking if shortfall.blocked_by.code not in CONSEQUENCES)
     keys = frozenset(WorkloadKey(owner.kind, owner.namespace or "", owner.name) for owner in owners)
-    failure = CommandAnswer(passes=False, remaining=keys.difference(refused))
+    failure = FixOutcome(is_blocked=True, remaining=keys.difference(refused))
     return [
-        fix_report(fix if is_simulated and _holds_for_each_pod(fix, stuck) else within(fix, failure)) for fix in fixes
+        fix_report(fix if is_simulated and _holds_for_each_pod(fix, stuck) else limited_by(fix, failure))
+        for fix in fixes
     ]
 
 
@@ -301,8 +303,8 @@ class StuckWorkloads:
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.transient or report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
-        if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING and (pod := shortfalls[0].reason.blocker):
-            return self._search_dead_node_fixes(report, workload, pod)
+        if shortfalls[0].reason.code == BlockCode.OLD_POD_TERMINATING:
+            return self._search_dead_node_fixes(report, workload, shortfalls[0].reason)
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=self._search_fixes(workload, [workload]))
         from kschedctl.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
@@ -353,21 +355,32 @@ class StuckWorkloads:
         return quota_increases(limits_exceeded_at_peak(list(demands.values()), session))
 
     def _search_dead_node_fixes(
-        self, report: ShortfallReport, workload: WorkloadKey, pod: WorkloadKey
+        self, report: ShortfallReport, workload: WorkloadKey, reason: BlockReason
     ) -> ShortfallReport:
         """Keep the fixes for a pod on a dead node, and return its report without advice that has failed."""
         if not self.cluster.options.fixes or next(self._dead_node_searches, None) is None:
             return report
-        from kschedctl.operations import dead_node_fixes  # most reports need no simulation
+        from kschedctl.advice.sources.start_steps import dead_node_of  # most reports need no simulation
+        from kschedctl.operations.pod_questions import fixes_by_replacement
+        from kschedctl.reports.suggest.build import fix_report
 
-        fixes = dead_node_fixes.out_of_service_fixes(self.cluster, workload, pod)
-        self._fixes_by_workload[workload] = fixes
-        return report if fixes else dead_node_fixes.without_taint_advice(report, self.cluster, pod)
+        if (node := dead_node_of(reason, self._records.store)) is None or self.cluster.transport:
+            return report
+        with fix_errors():
+            self._fixes_by_workload[workload] = list(
+                map(fix_report, fixes_by_replacement(self.cluster, workload, reason))
+            )
+        blocked_by = report.blocked_by
+        if self._fixes_by_workload.get(workload) or blocked_by.wording is None:
+            return report
+        step = f"Restore node {node.name}. In a test, its pods did not all come back on other nodes"
+        wording = replace(blocked_by.wording, advice=step, commands=(describe_command("Node", "", node.name),))
+        return replace(report, blocked_by=replace(blocked_by, next_step=step, wording=wording))
 
     @best_effort
     def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
         """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""
-        from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+        from kschedctl.operations.pod_questions import fixes_for_all  # most reports need no simulation
         from kschedctl.reports.compat_keys import remedy_reports
         from kschedctl.reports.suggest.build import fix_report
 

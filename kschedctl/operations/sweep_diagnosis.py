@@ -7,8 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, within
 from kschedctl.advice.best_effort import fix_errors
+from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.search.proof import limited_by
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.gate_scenario import diagnose_scenario
@@ -34,9 +35,9 @@ def with_diagnosis(report: SweepReport, base: Scenario, inputs: SharedInputs, tr
     diagnosis = _diagnose(worst, base, inputs, with_fixes=True)
     blocked = [diagnosis.blocked, *(_diagnose(trial, base, inputs, with_fixes=False).blocked for trial in others)]
     name = ", ".join(f"{axis.name} {label}" for axis, label in zip(report.axes, worst.axis_labels, strict=True))
-    answer = CommandAnswer(passes=len(trials) == 1)  # the other scenarios are not run again
+    outcome = FixOutcome(is_blocked=len(trials) > 1)  # the other scenarios are not run again
     with fix_errors():
-        fixes = [fix_report(within(replace(fix, scenario=name), answer)) for fix in diagnosis.fixes]
+        fixes = [fix_report(limited_by(replace(fix, scenario=name), outcome)) for fix in diagnosis.fixes]
         report = replace(report, fixes=fixes)
     return replace(report, blocked_workloads=merged_entries(blocked))
 

@@ -73,7 +73,7 @@ class ReportList:
         )
         if self._verdicts["no"] < 2:
             return replace(summary, fixes=self._own_fixes)
-        from kschedctl.advice.answers import beside_other_failures  # only failures need it
+        from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
 
         # A fix for one item leaves the others as they are.
         own = (beside_other_failures(fix, fix.proof) for fix in self._own_fixes)

@@ -116,7 +116,7 @@ def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
     passing_fixes(case)
 
     report = case.run().report
-    assert [written_values(fix) for fix in report["fixes"]] == values[: 2 if command == "explain" else 1]
+    assert [written_values(fix) for fix in report["fixes"]] == values
     assert "hostPort" not in report["blocked"][0]["cause"]["nextStep"]
 
 

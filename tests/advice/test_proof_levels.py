@@ -128,7 +128,7 @@ def test_only_advice_sets_a_proof():
     setters = {
         path.name
         for path, text in texts.items()
-        if path.parent.name != "advice" and ("Fix" in text or "proof" in text)
+        if not path.is_relative_to(root / "kschedctl/advice") and ("Fix" in text or "proof" in text)
         for node in ast.walk(ast.parse(text))
         if (isinstance(node, ast.Name) and node.id == "FixReach")
         or (

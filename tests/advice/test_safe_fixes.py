@@ -412,12 +412,11 @@ def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster
     assert step in output.partition("Next step:")[2]
 
 
-def test_node_that_is_out_of_service_is_restored_or_replaced(shown, remedies):
+def test_node_that_is_out_of_service_is_replaced(shown, remedies):
     cluster = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])]
     new = m.pod("p", m.pod_spec(100))
     output = shown("explain", cluster, new)
-    assert "tested" not in output
-    assert "repair or replace a" in output.partition("Next step:")[2]
+    assert "add 1 node like a" in output.partition("Next step (tested):")[2]
     assert remedies("simulate", cluster, new) == [(True, ["Add 1 node like a (4 cpu, 8Gi)"])]
 
 

@@ -9,7 +9,7 @@ import yaml
 
 import kschedctl
 from commands import main
-from kschedctl.advice import search
+from kschedctl.advice.sources import table
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.errors import SuggestionWarning
@@ -117,7 +117,7 @@ def test_fix_that_helps_no_blocked_workload_is_not_shown(ask):
 def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     ask("simulate -c c.json -f r.json", c=NODES, r=TYPO)
     step = ChangeStep(FixKind.UNCORDON, "Uncordon", changes=(kschedctl.Cordon("missing"),))
-    monkeypatch.setattr(search, "_GENERATORS", (lambda *_: iter([(step,)]), *search._GENERATORS))
+    monkeypatch.setattr(table, "SOURCES", (table.StepSource(lambda *_: iter([(step,)]), step.kind), *table.SOURCES))
     with pytest.warns(SuggestionWarning):
         report = kschedctl.simulate(
             kschedctl.Cluster.load("c.json"), kschedctl.SimulationQuestion(manifests=["r.json"])

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from kschedctl.advice import pod_search
-from kschedctl.advice.answers import within
 from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.search.proof import limited_by
 from kschedctl.advice.trials import trial_options
 from kschedctl.errors import SuggestionWarning
 from kschedctl.reports.suggest.build import fix_report
@@ -65,7 +65,7 @@ COMMANDS_WITH_FIXES = [
     f"plan --grow shop=80% {PLANNING}",
     f"plan --replace-pool general --catalogue fixtures/planning/catalogue.yaml {PLANNING}",
 ]
-PARTS_OF_A_SEARCH = {"setup": FixAdmission.__init__, "trial": trial_options, "proof": within, "report": fix_report}
+PARTS_OF_A_SEARCH = {"setup": FixAdmission.__init__, "trial": trial_options, "proof": limited_by, "report": fix_report}
 
 
 def break_function(monkeypatch, function):

@@ -13,7 +13,7 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.group_search import GroupAdvice
 from kschedctl.advice.pod_search import prepare_pod_search
-from kschedctl.advice.workload_changes import one_pod_fixes
+from kschedctl.advice.search.proof import one_pod_fixes
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,

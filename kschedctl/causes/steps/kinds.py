@@ -7,7 +7,7 @@ report prints after the instruction, such as "Check actual usage first."
 
 from __future__ import annotations
 
-from enum import Flag, IntEnum, StrEnum, auto
+from enum import Enum, Flag, IntEnum, StrEnum, auto
 from typing import Final, Self
 
 
@@ -224,6 +224,26 @@ class FixKind(StrEnum):
     NEW_CLAIM = ("new-claim", 7, Risk.DISRUPTIVE, "The pod starts without its data.")
     DEVICE_DROP = ("device-drop", 8, Risk.DISRUPTIVE, "")
     DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "")
+
+
+MISTAKE_KINDS: Final = (FixKind.REVERT, FixKind.TYPO)
+"""The kinds of step that correct an apparent mistake. `UNDO`, by contrast, takes back a change that looks intended."""
+NODE_KINDS: Final = frozenset({FixKind.NEW_NODE, FixKind.AUTOSCALE, FixKind.POOL_LIMIT})
+
+
+class Approach(Enum):
+    """The ways out of a failure. Each has another price, so the user is shown the best fix of each."""
+
+    SETTING = auto()
+    CAPACITY = auto()
+    UNDO = auto()
+
+    @classmethod
+    def of(cls, kind: str) -> Approach:
+        """Return the approach of a kind of fix."""
+        if kind in NODE_KINDS:
+            return cls.CAPACITY
+        return cls.UNDO if kind == FixKind.UNDO else cls.SETTING
 
 
 RESERVED_NODES: Final = "It moves onto nodes that are reserved for other workloads."

@@ -125,3 +125,16 @@ def highest_risk(steps: Iterable[StepDescription]) -> Risk:
         if step.harms or step.losses:
             risks.append(Risk.TRADE_OFF)
     return max(risks)
+
+
+def gives_way(steps: Iterable[StepDescription]) -> bool:
+    """Return whether some steps must rank after harmless fixes, because one of them is harmful or a last resort.
+
+    Two things do not count. Reverting a mistake is right unless it destroys data. Changing a quota or a PDB
+    (`Harm.BUDGET`) is normal, because those are meant to be sized for their workloads.
+    """
+    return any(
+        any(loss.destroys_data for loss in step.losses)
+        or (step.kind is not FixKind.REVERT and (step.is_last_resort or step.harms - {Harm.BUDGET}))
+        for step in steps
+    )

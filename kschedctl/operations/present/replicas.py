@@ -100,7 +100,7 @@ def _with_unsimulated_replicas(report: Explanation, request: PodEvaluationReques
 
 
 def _with_fixes_for_all(report: Explanation, request: PodEvaluationRequest) -> Explanation:
-    from kschedctl.operations.pod_fixes import fixes_for_all  # only the search for fixes needs these
+    from kschedctl.operations.pod_questions import fixes_for_all  # only the search for fixes needs these
     from kschedctl.reports.suggest.build import fix_report
 
     with fix_errors():

@@ -5,14 +5,13 @@ Where a rollout leaves its pods depends on which old pod goes first, so each ste
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.advice.trials import trial_options
 from kschedctl.causes.placement.rule_changes import rule_changes
 from kschedctl.causes.placement.uneven import UnevenCause
@@ -20,6 +19,7 @@ from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import kubectl_on
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.questions import definitions_of, fixes_among
 from kschedctl.reports.explain.present_model import RestartProof, UnevenPods
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.order import EventOrder
@@ -30,7 +30,6 @@ from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, uneven_distribution
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _ORDERS: Final = 5
 _MAX_PODS: Final = 300
@@ -49,7 +48,6 @@ def with_tested_step(
         return uneven
     if losses_of_restart(store, key):
         return uneven  # a better spread is not worth an outage or a volume
-    definitions = Definitions(ManifestSet(), store, admission=FixAdmission(cluster.session, ManifestSet()))
     restart = StrategicPatch(str(key), _RESTART)
     may_suffice = cause.code in _CAUSES_IN_THE_PAST or distribution.is_shared
     if may_suffice and (proof := _trial(cluster, key, distribution, restart)):
@@ -59,13 +57,15 @@ def with_tested_step(
     # An edit could make a shared rule count this workload alone, which hides the skew and leaves it in place.
     if uneven.restart == "passes" or distribution.is_shared:
         return uneven
-    for step in rule_changes(workload, distribution, cause):
-        proof = None if definitions.refuses(step.changes) else _trial(cluster, key, distribution, *step.changes)
-        if proof in ("passes", "some-orders"):
-            answer = CommandAnswer(passes=True, depends_on_order=proof == "some-orders")
-            fix = fix_report(answered((step,), [key], definitions, answer))
-            words = replace(uneven.wording, advice=fix.text, commands=tuple(fix.steps[0].commands))
-            return replace(uneven, fixes=[fix], wording=uneven.wording if uneven.restart else words)
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        proof = _trial(cluster, key, distribution, *changes)
+        return FixOutcome(depends_on_order=proof == "some-orders") if proof in ("passes", "some-orders") else NO_BETTER
+
+    options = [(step,) for step in rule_changes(workload, distribution, cause)]
+    for fix in map(fix_report, fixes_among([options], definitions_of(cluster), ask, [key], "result")):
+        words = replace(uneven.wording, advice=fix.text, commands=tuple(fix.steps[0].commands))
+        return replace(uneven, fixes=[fix], wording=uneven.wording if uneven.restart else words)
     return uneven
 
 

@@ -84,7 +84,7 @@ def _total_text(reports: Sequence[Explanation]) -> str:
 
 def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Explanation:
     """Limit the fixes of a report that stands for others, unless one more replica fits with them too."""
-    from kschedctl.advice.answers import beside_other_failures  # only failures need it
+    from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
 
     others = [report for report in reports if report is not root and report.verdict == "no" and report.searched]
     fixes = [

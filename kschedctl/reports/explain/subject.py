@@ -30,7 +30,6 @@ from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import unevaluated_failures
 from kschedctl.reports.suggest.fixes import FixReport
 
-_MAX_FIXES: Final = 3
 _EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, FixKind.AUTOSCALE)
 """Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
@@ -157,19 +156,19 @@ def _shown_fixes(report: Explanation) -> list[FixReport]:
 
 
 def _searched_fixes(report: Explanation) -> list[FixReport]:
-    for_question = [fix for fix in report.fixes_for_question if not fix.is_workaround]
+    fixes = report.pod_fixes or report.fixes
+    if not any(fix.scope for fix in fixes):  # an earlier release has stored the report
+        fixes = [*report.fixes_for_question, *report.fixes_for_workload] or fixes
+    fixes = [fix for fix in fixes if not fix.is_workaround]
     if report.searched == "fully":
-        return [*for_question, *report.fixes_for_workload]
-    if for_question:
-        return for_question
-    fixes = report.fixes_for_workload or [fix for fix in report.fixes if not fix.is_workaround]
+        return fixes
     if report.needs_preemption:
         fixes = [
             fix.reworded(f"To avoid the eviction, {lower_first(fix.steps[0].text)}") if len(fix.steps) == 1 else fix
             for fix in fixes
             if fix.placement and not fix.placement.preempts and set(fix.kinds).isdisjoint(_EVICTING_FIX_KINDS)
         ]
-    return fixes[:_MAX_FIXES]
+    return fixes
 
 
 def _state(report: Explanation, entry: Blocked) -> str:

@@ -12,7 +12,6 @@ from kschedctl.advice.change_commands import commands_of_change, commands_of_ste
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix, FixScope, joined_instructions
 from kschedctl.advice.kubectl import for_all_nodes
-from kschedctl.advice.losses import with_losses
 from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
@@ -50,8 +49,7 @@ _MAX_SHARED_SETTINGS: Final = 6
 
 
 def fix_report(fix: Fix) -> FixReport:
-    """Report a fix. Every fix passes through here, so none is shown without its losses."""
-    fix = with_losses(fix)
+    """Report a fix."""
     steps: list[RemedyChange] = []
     changes: list[FixChange] = []
     corrections: list[Correction] = []

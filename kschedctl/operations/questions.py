@@ -1,4 +1,4 @@
-"""Search for the fixes of a simulation, drain or scenario, and add them to its report."""
+"""Put the questions of commands to the search for fixes. Those about single pods are in `pod_questions`."""
 
 from __future__ import annotations
 
@@ -9,20 +9,31 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
+from kschedctl.advice.fix import Fix, FixScope
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FailedSimulation, PodToFix, QuestionFailures, TrialInputs, WholeQuestion
-from kschedctl.advice.search import FixSearch
+from kschedctl.advice.question import (
+    NO_BETTER,
+    STILL_FAILS,
+    FailedSimulation,
+    FixOutcome,
+    PodToFix,
+    TrialInputs,
+    TrialQuestion,
+)
+from kschedctl.advice.search.loop import find_fixes
+from kschedctl.advice.search.proof import FixQuestion, pdb_fix, without_repeated_changes
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.advice.sources.pdb_steps import pdb_trials
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind
+from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.proposal import Proposal
-from kschedctl.operations.blocked_pods import blocked_at_end
+from kschedctl.operations.blocked_pods import blocked_at_end, with_autoscaler_step
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked_by import blocked_by_caveat
@@ -36,9 +47,9 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.changes import DrainNodes
+from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
-from kschedctl.whatif.orders import Question
+from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
@@ -47,8 +58,10 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 ReportT = TypeVar("ReportT", "Simulation", "Drain")
-FailureFinder = Callable[[SimulationResult, TrialInputs], QuestionFailures]
+Ask = Callable[[Sequence[Change]], FixOutcome]
+FailureFinder = Callable[[SimulationResult, TrialInputs], FixOutcome]
 
+_ONE_FIX: Final = SearchLimits(max_fixes=1)
 _MAX_WORKLOADS: Final = 5
 _MAX_WORKLOADS_IF_LARGE: Final = 2
 _MAX_SMALL_CLUSTER_NODES: Final = 1000
@@ -58,7 +71,7 @@ _CYCLES_IF_FIXED: Final = 200
 """With a complete fix for the question, those for single workloads appear only in JSON."""
 
 
-def whole_question(
+def trial_question(
     cluster: Cluster,
     release: ManifestSet,
     options: SchedulingOptions,
@@ -67,7 +80,7 @@ def whole_question(
     find_failures: FailureFinder,
     base: ManifestSet | None = None,
     counts_blocker: Callable[[Caveat], bool] = lambda _: True,
-) -> WholeQuestion:
+) -> TrialQuestion:
     """Describe a question whose `main` simulation gave `first`, which was inspected. See `Advice` for the rest."""
     admission = FixAdmission(cluster.session, release, first.api_state, cluster.pod_templates)
     definitions = Definitions(release, first.api_state.loaded, base, admission)
@@ -82,8 +95,8 @@ def whole_question(
         caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
         return [caveat.proposals for caveat in caveats if caveat.blocks and counts_blocker(caveat)]
 
-    causes = {pod.workload: pod for pod in reversed(first.pending)}
-    return WholeQuestion(
+    first_pods = {pod.workload: pod for pod in reversed(first.pending)}
+    return TrialQuestion(
         session=cluster.session,
         options=trial_options(options),
         spec=replace(first.spec, record_events=False),
@@ -93,17 +106,11 @@ def whole_question(
         find_failures=find_failures,
         blocked_pod=blocked_pod,
         proposals_of_blockers=proposals_of_blockers,
-        misconfigured=frozenset(key for key, pod in causes.items() if _is_misconfigured(pod)),
+        causes={key: cause for key, pod in first_pods.items() if (cause := cause_of_pod(pod))},
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
         mismatches={pod.workload: _mismatches(pod) for pod in reversed(first.unscheduled)},
     )
-
-
-def _is_misconfigured(pod: TrackedPod) -> bool:
-    """Return whether more nodes would only work around a pod's cause, or would have the same fault."""
-    cause = cause_of_pod(pod)
-    return cause is not None and cause.rules_out_more_nodes()
 
 
 def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
@@ -113,19 +120,19 @@ def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
 
 def failures_of_checks(
     caveats: Iterable[Caveat], result: SimulationResult | None = None, *, is_blocked: bool = False
-) -> QuestionFailures:
+) -> FixOutcome:
     """Return what still fails after a simulation that succeeds, given the findings about it."""
     blockers = [caveat for caveat in caveats if caveat.blocks]
     has_drain = result is not None and any(isinstance(change, DrainNodes) for change in result.spec.changes)
     if has_drain and any(blocker.code == DRAIN_BLOCKED_BY_PDB.id for blocker in blockers):
-        return QuestionFailures([FailedSimulation(Question(_drain_as_pdbs_allow))])
+        return FixOutcome([FailedSimulation(Question(_drain_as_pdbs_allow))])
     refused = {
         WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
         for blocker in reversed(blockers)
         if blocker.stage and blocker.suggests_changes
         for title in blocker.workloads
     }
-    return QuestionFailures(is_blocked=is_blocked or bool(blockers), refused=refused)
+    return FixOutcome(is_blocked=is_blocked or bool(blockers), refused=refused)
 
 
 def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
@@ -141,6 +148,100 @@ def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: Sim
     return Disruption(DisruptionKind.DRAIN, tuple(dict.fromkeys(nodes))).after_changes(session, options, spec)
 
 
+def definitions_of(cluster: Cluster, release: ManifestSet | None = None) -> Definitions:
+    """Return where the objects of a cluster and a release are defined."""
+    release = ManifestSet() if release is None else release
+    admission = FixAdmission(cluster.session, release, pod_templates=cluster.pod_templates)
+    return Definitions(release, cluster.records.store, admission=admission)
+
+
+def fixes_from_trials(trials: Trials, ask: Ask | None = None) -> list[Fix]:
+    """Return the fixes for all that fails in some trials. `ask` is needed if the command does more than they do."""
+    definitions = trials.question.definitions
+    return find_fixes(
+        FixQuestion(definitions=definitions, ask=ask or trials.ask, outcome=trials.outcome(()), trials=trials)
+    )
+
+
+def fixes_among(
+    options: Sequence[Sequence[Steps]],
+    definitions: Definitions,
+    ask: Ask,
+    blocked: Iterable[WorkloadKey] = (),
+    scope: FixScope = "question",
+) -> list[Fix]:
+    """Return the best fix for failures that bring their own steps. `options` has the alternatives for each failure."""
+    admitted = [[steps for steps in own if not definitions.refuses(changes_of(steps))] for own in options]
+    outcome = replace(NO_BETTER, options=admitted, remaining=frozenset(blocked))
+    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome, scope=scope), _ONE_FIX)
+
+
+def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, blocked: Iterable[WorkloadKey]) -> list[Fix]:
+    """Return those of some alternative steps that pass, or else those that have failed, each with its obstacle."""
+    outcome = replace(NO_BETTER, options=[[(step,) for step in steps]], remaining=frozenset(blocked))
+    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome))
+
+
+def fix_for_all_parts(fixes: Sequence[Fix], ask: Ask) -> Fix | None:
+    """Return one fix from those for separate failures, such as scenarios, with only the steps that it needs."""
+    parts = without_repeated_changes(fixes)
+    if not parts or parts[0].definitions is None:
+        return None
+    # The nodes that make up for a zone usually make up for one node too.
+    largest = max(reversed(parts), key=_added_nodes)
+    selections = [[part for part in parts if not _added_nodes(part) or part is largest], parts]
+    options = [tuple(step for part in selection for step in part.steps) for selection in selections]
+    helped = frozenset(key for fix in fixes for key in fix.helps)
+    all_changes = [change for part in parts for change in part.changes]
+
+    def ask_for_all(changes: Sequence[Change]) -> FixOutcome:
+        outcome = ask(changes)
+        return outcome if outcome.passes or changes == all_changes else NO_BETTER
+
+    outcome = replace(NO_BETTER, options=[options], remaining=helped)
+    question = FixQuestion(definitions=parts[0].definitions, ask=ask_for_all, outcome=outcome, parts=parts)
+    return next(iter(find_fixes(question, _ONE_FIX)), None)
+
+
+def _added_nodes(fix: Fix) -> int:
+    """Return how many nodes a fix adds, or 0 if it also does something else."""
+    counts = [change.count for change in fix.changes if isinstance(change, AddNode)]
+    return sum(counts) if len(counts) == len(fix.changes) else 0
+
+
+def fix_for_all_orders(
+    comparison: OrderComparison,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult,
+) -> Fix | None:
+    """Return a fix for a question that fails in some orders of events, if one works in all orders tried."""
+    main = comparison.question
+    release = ManifestSet(tuple(spec.manifests))
+    admission = FixAdmission(first.session, release, first.api_state)
+    definitions = Definitions(release, first.api_state.loaded, admission=admission)
+    simulations = TrialQuestion(
+        session=session,
+        options=replace(trial_options(options), orders=len(comparison.orders)),
+        spec=replace(spec, record_events=False, measures_slack=True),
+        main=main,
+        definitions=definitions,
+        find_failures=lambda result, _: FixOutcome(is_blocked=bool(main.problem(result))),
+    )
+    trials = Trials(simulations, len(first.tasks), first)
+    simulation = FailedSimulation(main, lambda pod: not pod.was_pending, own_problem=main.problem)
+    question = FixQuestion(
+        definitions=definitions,
+        ask=trials.ask,
+        outcome=FixOutcome([trials.in_order(simulation, comparison.failure)]),
+        trials=trials,
+        source_kinds={FixKind.STORAGE_CLASS, *NODE_KINDS},  # The other orders show that the workloads can run.
+        scope="result",
+    )
+    return next((fix for fix in find_fixes(question, _ONE_FIX) if fix.is_complete and not fix.depends_on_order), None)
+
+
 class Advice:
     """The fixes for a question, and for its single workloads and PDBs. They share one search.
 
@@ -154,6 +255,7 @@ class Advice:
         base: The base revision of the release.
         later_trials: What the default `find_failures` also requires to succeed, such as the loss of a node.
         counts_blocker: Selects the blockers that a fix must remove, and whose proposals are therefore tested.
+        ask: Runs the command with further changes, if it does more than `main` and `find_failures`.
     """
 
     def __init__(
@@ -167,43 +269,60 @@ class Advice:
         base: ManifestSet | None = None,
         later_trials: Sequence[Question] = (),
         counts_blocker: Callable[[Caveat], bool] = lambda _: True,
+        ask: Ask | None = None,
     ) -> None:
         self._later_simulations = [FailedSimulation(trial) for trial in later_trials]
         self._prepared = prepared
         self._first = first
         self._main_simulation = FailedSimulation(main)
         cluster = prepared.cluster
-        question = whole_question(
+        question = trial_question(
             cluster, prepared.release, options, first, main, find_failures or self._find_failures, base, counts_blocker
         )
         self._trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
         # A replay has its own order of events, and extenders would get new calls.
         self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
-        self._search = FixSearch(self._trials)
-        self.fixes = self._for_question()
-        self.beyond_edits = self._search.beyond_edits
+        self.beyond_edits = frozenset[WorkloadKey]()
+        """The workloads for which a failed check offered steps, none of which made the question pass."""
+        self.fixes = self._for_question(ask)
         self._best = next(iter(self.fixes), None)
 
-    def _find_failures(self, result: SimulationResult, inputs: TrialInputs) -> QuestionFailures:
+    def _find_failures(self, result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
         if not result.succeeds:
-            return QuestionFailures([self._main_simulation])
+            return FixOutcome([self._main_simulation])
         for simulation in self._later_simulations:
             if simulation.problem(simulation.question.run(inputs.session, self._trials.question.options, inputs.spec)):
-                return QuestionFailures([simulation])
+                return FixOutcome([simulation])
         cluster = self._prepared.cluster
         settled = replace(self._prepared, release=inputs.release).settled(result)
         return failures_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
 
     @best_effort
-    def _for_question(self) -> list[Fix]:
-        return self._search.for_question(self._trials.ask_question(())) if self._can_ask else []
+    def _for_question(self, ask: Ask | None) -> list[Fix]:
+        trials = self._trials
+        if trials.question.find_failures_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
+            return []
+        outcome = trials.outcome(())
+        if not outcome.options:
+            return fixes_from_trials(trials, ask)
+
+        def ask_with_options(changes: Sequence[Change]) -> FixOutcome:
+            after = trials.ask(changes) if trials.runs_left else NO_BETTER
+            return after if after.passes else replace(NO_BETTER, remaining=after.remaining)
+
+        fixes = fixes_among(outcome.options, trials.question.definitions, ask_with_options, outcome.remaining)
+        # With several failures, the trials do not show which of them has no working option.
+        if not fixes and len(outcome.options) == 1 and outcome.options[0] and trials.runs_left:
+            self.beyond_edits = outcome.remaining
+        return fixes
 
     @best_effort
     def _for_pdbs(self) -> list[Fix]:
         """Return the fixes for the PDBs that block the drain."""
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
-        return self._search.for_pdbs(self._main_simulation)
+        failures = self._trials.failures([self._main_simulation])
+        return [pdb_fix(trial, failures.definitions) for trial in pdb_trials(self._trials, failures) if trial.nodes]
 
     def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
@@ -247,16 +366,32 @@ class Advice:
         if (blocked := question.blocked_pod(self._first, pods[0], self._trials.runs_left >= MIN_RUNS)) is None:
             return []
         blocked = replace(blocked, represents_identical_bare_pods=blocked.workload.kind == "Pod" and len(pods) > 1)
-        confirmation = Confirmation(self._trials, self._main_simulation, blocked)
         cause = cause_of_pod(pods[0])
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
             unwanted |= {FixKind.NEW_NODE}
-        candidates = self._search.for_workload(confirmation, scale_up)
         is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
-        fixes = confirmation.proven(
-            (fix for fix in candidates if unwanted.isdisjoint(fix.kinds)), asks_question=is_open
+        key = blocked.workload
+        own_pods = FailedSimulation(
+            question.main,
+            lambda pod: pod.workload == key,
+            own_problem=lambda result: "blocked" if key in result.affected_workloads else "",
         )
+
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            return FixOutcome() if is_open and self._trials.ask(changes).passes else STILL_FAILS
+
+        for_workload = FixQuestion(
+            definitions=question.definitions,
+            ask=ask,
+            outcome=FixOutcome([own_pods], remaining=frozenset([key])),
+            trials=self._trials,
+            pod=with_autoscaler_step(blocked, scale_up, question.session),
+            # The search for the whole question has tried the other sources.
+            source_kinds=(FixKind.REVERT, FixKind.UNDO, FixKind.POOL_LIMIT) if blocked.pod_search else (),
+            ruled_out=unwanted,
+        )
+        fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]
         self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
         return fixes
 

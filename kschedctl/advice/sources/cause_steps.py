@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.question import Failures
-from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
+from kschedctl.advice.sources.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.admission import PolicyDenied
@@ -46,7 +46,7 @@ def refused_workloads(trials: Trials, failures: Failures) -> Mapping[WorkloadKey
     If no simulation has failed, the rejections come from the command's other checks.
     """
     if not failures.simulations:
-        return trials.ask_question(failures.steps).refused
+        return trials.outcome(failures.steps).refused
     return {pod.workload: pod.blocked for pod in failures.pods if pod.blocked and pod.is_denied}
 
 
@@ -78,7 +78,7 @@ def _gets_further(
     steps = (*failures.steps, step)
     if trials.refuses(steps):
         return False
-    if not failures.simulations and trials.ask_question(steps).simulations:
+    if not failures.simulations and trials.outcome(steps).simulations:
         return False  # The step breaks a simulation that used to pass.
     still_refused = refused_workloads(trials, trials.failures(failures.simulations, steps))
     if not still_refused.keys() <= refused_before:

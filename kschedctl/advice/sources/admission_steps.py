@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from kschedctl.admission.object_quota import REPLICA_SET_COUNT
 from kschedctl.advice.question import Failures
-from kschedctl.advice.suspect_steps import undo_steps
+from kschedctl.advice.sources.suspect_steps import undo_steps
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference

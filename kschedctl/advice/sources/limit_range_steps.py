@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator
 from math import ceil
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
-from kschedctl.advice.admission_steps import workloads_with_uncreated_pods
 from kschedctl.advice.harms import weakening_clause
 from kschedctl.advice.question import Failures
+from kschedctl.advice.sources.admission_steps import workloads_with_uncreated_pods
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference

@@ -19,18 +19,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import CandidateFix, placed_on
-from kschedctl.advice.harms import judged
-from kschedctl.advice.question import FailedSimulation, Failures, WholeQuestion
-from kschedctl.advice.trials import MIN_RUNS, Trials
+from kschedctl.advice.question import FailedSimulation, Failures, TrialQuestion
+from kschedctl.advice.sources.workload_steps import widened_to_peers
+from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
-from kschedctl.advice.workload_steps import widened_to_peers
 from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
@@ -39,13 +35,11 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.objects.pod import Pod
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
 _MAX_GUESSES: Final = 6
@@ -57,33 +51,29 @@ _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "ku
 
 def _first_culprit(
     trials: Trials, simulation: FailedSimulation, key: WorkloadKey, earlier: Steps, *, intended: bool
-) -> tuple[Suspect, SimulationResult] | None:
-    """Return the first suspect whose correction unblocks workload `key`, with the trial that shows this.
+) -> Suspect | None:
+    """Return the first suspect whose correction unblocks workload `key`.
 
     `intended` selects the suspects that look intended instead of the slips. Each trial includes the `earlier` steps.
     """
     question = trials.question
 
-    def passing_trial(suspect: Suspect) -> SimulationResult | None:
-        """Return the result with a suspect corrected, if the workload then has its pods without preemption."""
+    def passes(suspect: Suspect) -> bool:
+        """Return whether the workload has its pods without preemption once a suspect is corrected."""
         with_correction = (*earlier, suspect_step(suspect, key, question))
         steps = (*with_correction, *_forced_rollouts(suspect, question))
         is_affordable = trials.runs_left or trials.has_run(simulation, steps)
         if not is_affordable or trials.refuses(with_correction):
-            return None
+            return False
         with suppress(UsageError):  # Two values may be valid only together, so that undoing one of them fails.
             trial = trials.failures([simulation], steps)
             result = trial.results[0]
             if _undoes_repair(suspect, trial):
-                return None
+                return False
             own_pods = [pod for pod in result.tasks if pod.workload == key]
             has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
-            if has_pods and key not in trial.blocked and not any(pod.victims for pod in own_pods):
-                return result
-        return None
-
-    def passes(suspect: Suspect) -> bool:
-        return passing_trial(suspect) is not None
+            return bool(has_pods) and key not in trial.blocked and not any(pod.victims for pod in own_pods)
+        return False
 
     suspects = question.what_changed.suspects(key)
     if trials.has_run(simulation, earlier) and _is_blocked_at_any_count(trials.failures([simulation], earlier), key):
@@ -92,11 +82,7 @@ def _first_culprit(
     if intended:
         tried_slips = [suspect for suspect in suspects if suspect.is_difference and not suspect.looks_meant]
     suspects = [suspect for suspect in suspects if suspect.looks_meant == intended]
-    for culprit in passing_suspects(trials, key, suspects, passes, tried_slips):
-        result = passing_trial(culprit)
-        if result is not None:
-            return culprit, result
-    return None
+    return next(passing_suspects(trials, key, suspects, passes, tried_slips), None)
 
 
 def _undoes_repair(suspect: Suspect, trial: Failures) -> bool:
@@ -184,7 +170,7 @@ def _as_one_suspect(differences: Sequence[Suspect], key: WorkloadKey) -> Suspect
     )
 
 
-def _patches(suspect: Suspect, question: WholeQuestion) -> Iterator[tuple[WorkloadKey, Sequence[Operation]]]:
+def _patches(suspect: Suspect, question: TrialQuestion) -> Iterator[tuple[WorkloadKey, Sequence[Operation]]]:
     """Yield each object that a suspect patches, with all edits of that object merged into one JSON Patch."""
     by_owner = group_pairs((edit.evidence[0].owner, edit) for edit in suspect.edits if not edit.changes)
     for owner, edits in by_owner.items():
@@ -195,14 +181,8 @@ def _patches(suspect: Suspect, question: WholeQuestion) -> Iterator[tuple[Worklo
             yield owner, operations
 
 
-def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
+def suspect_step(suspect: Suspect, key: WorkloadKey, question: TrialQuestion) -> ChangeStep:
     """Return the step that corrects a suspect of a workload."""
-    step = _correction(suspect, key, question)
-    return replace(step, consequence=join_sentences(step.consequence, deletion_clause(step.changes)))
-
-
-def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
-    """Return the step that corrects a suspect. Its consequence does not yet mention the pending pods to delete."""
     definitions = question.definitions
     owner = Reference(*suspect.evidence[0].owner)
     changes: tuple[Change, ...] = ()
@@ -227,7 +207,8 @@ def _correction(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> 
         evidence=suspect.evidence,
     )
     places = (str(key),) if owners == {key} else ()
-    return replace(step, consequence=suspect.note or _default_consequence(step), change_in=source, places=places)
+    consequence = join_sentences(suspect.note or _default_consequence(step), deletion_clause(changes))
+    return replace(step, consequence=consequence, change_in=source, places=places)
 
 
 def _default_kind(suspect: Suspect) -> FixKind:
@@ -258,7 +239,7 @@ def _default_consequence(step: ChangeStep) -> str:
     return "the unit is a guess, so check actual usage" if is_guessed_amount else step.kind.consequence
 
 
-def _forced_rollouts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]:
+def _forced_rollouts(suspect: Suspect, question: TrialQuestion) -> Iterator[ChangeStep]:
     """Yield a `kubectl rollout restart` step for each workload whose pod template the suspect changes back.
 
     These steps are only for the trial. Restoring the running template cancels the rollout, so no new pod would be
@@ -302,26 +283,6 @@ def _correction_steps(trials: Trials, failures: Failures, *, intended: bool) -> 
     keys = list(dict.fromkeys([*with_pending_pods, *simulation_of]))
     max_workloads = 1 if intended else _MAX_WORKLOADS
     for key in islice(filter(has_suspects, keys), max_workloads):
-        if culprit_and_result := _first_culprit(trials, simulation_of[key], key, failures.steps, intended=intended):
-            culprit, _ = culprit_and_result
+        if culprit := _first_culprit(trials, simulation_of[key], key, failures.steps, intended=intended):
             step = suspect_step(culprit, key, trials.question)
             yield from widened_to_peers(step, key, keys, failures, also_alone=True)
-
-
-def culprit_candidates(
-    trials: Trials, simulation: FailedSimulation, key: WorkloadKey, pod: Pod
-) -> Iterator[CandidateFix]:
-    """Yield up to two tested fixes for a workload: one corrects a slip, and one undoes an intended change."""
-    if trials.runs_left < MIN_RUNS:
-        return
-    if pod.spec.scheduling_gates and (unchanged := trials.attempt([simulation], ())) and not unchanged.any_left:
-        return  # The trials assume that a controller removes the gates, so undoing anything would seem to help.
-    for intended in (False, True):
-        if culprit_and_result := _first_culprit(trials, simulation, key, (), intended=intended):
-            culprit, result = culprit_and_result
-
-            nodes = dict.fromkeys(task.node or "" for task in result.tasks if task.workload == key)
-            step = _correction(culprit, key, trials.question)
-            candidate = CandidateStep.from_step(step)
-            steps = (judged(candidate, step.changes, {key: pod}, trials.question.definitions.cluster, result),)
-            yield CandidateFix(steps, fix_cost(steps), placed_on(nodes, 0))

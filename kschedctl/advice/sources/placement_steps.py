@@ -21,9 +21,11 @@ from kschedctl.whatif.scenarios.values import Expectations, SpreadExpectation
 from kschedctl.workloads import Workload, replica_count, workload_key
 
 
-def placement_steps(failed: Iterable[ExpectationResult], expectations: Expectations, store: Store) -> list[Steps]:
+def placement_steps(
+    failed: Iterable[ExpectationResult], expectations: Expectations, store: Store
+) -> list[list[Steps]]:
     """Return untested alternative steps for each failed expectation. Only `onNodes` and `spread` get any."""
-    return [tuple(_candidates(outcome, expectations, store)) for outcome in failed]
+    return [[(step,) for step in _candidates(outcome, expectations, store)] for outcome in failed]
 
 
 def _candidates(outcome: ExpectationResult, expectations: Expectations, store: Store) -> Iterator[ChangeStep]:

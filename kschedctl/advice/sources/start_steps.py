@@ -8,23 +8,40 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
+from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.question import Failures
+from kschedctl.advice.sources.cause_steps import candidate_steps
 from kschedctl.advice.trials import Trials
-from kschedctl.advice.workload_changes import patch_changes, pod_deletions
+from kschedctl.advice.workload_changes import (
+    deletion_clause,
+    patch_changes,
+    pod_deletions,
+    with_unstarted_pods_deleted,
+)
 from kschedctl.causes.chain.links import outdated_replicas
 from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import add_op, remove_op
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.phrases import format_names, join_sentences
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import OUT_OF_SERVICE_TAINT
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Delete, TaintNodes
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
 
 
@@ -107,3 +124,27 @@ def node_name_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
                 change_in=deployment_source(workload),
             )
             yield (step,)
+
+
+def replacement_steps(key: WorkloadKey, reason: BlockReason, definitions: Definitions) -> Iterator[Steps]:
+    """Yield the ways to replace a pod that is stuck on a node. No trial reproduces that, so `reason` says why."""
+    if reason.rule == OLD_REVISION:
+        deletion = Delete(str(reason.blocker))
+        yield (ChangeStep(FixKind.MOVE, reason.next_step, changes=(deletion,), risk=Risk.SAFE, is_assumed=True),)
+    elif node := dead_node_of(reason, definitions.cluster):
+        text = f"Only once node {node.name} is certainly shut down, release its pods with the out-of-service taint"
+        taint = Taint(key=OUT_OF_SERVICE_TAINT, value="nodeshutdown", effect="NoExecute")
+        yield (ChangeStep(FixKind.OUT_OF_SERVICE, text, changes=(TaintNodes(node.name, taint),)),)
+    else:
+        for step in candidate_steps(definitions, cause_of_reason(reason, key)):
+            changes = tuple(with_unstarted_pods_deleted(step.changes, key, definitions))
+            yield (replace(step, changes=changes, consequence=join_sentences(step.effect, deletion_clause(changes))),)
+
+
+def dead_node_of(reason: BlockReason, store: Store) -> Node | None:
+    """Return the node of the terminating pod that a workload waits for, if that node is down."""
+    if reason.code != BlockCode.OLD_POD_TERMINATING or reason.blocker is None:
+        return None
+    pod = store.find(Pod, reason.blocker.name, reason.blocker.namespace)
+    node = store.find(Node, pod.spec.node_name) if pod else None
+    return node if node and node.is_down else None

@@ -7,9 +7,9 @@ taint does as well: the small pods avoid it, and the large pod, which fits nowhe
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
-from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import Failures
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text
 from kschedctl.causes.steps.kinds import FixKind
@@ -17,21 +17,21 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.tracked_pod import pod_count
-from kschedctl.whatif.changes.changes import AddNode, TaintNodes
+from kschedctl.whatif.changes.changes import AddNode, Change, TaintNodes
 
 _DEDICATED_KEY = "dedicated"
 _MAX_NODES_PER_POD = 2
 _MAX_LABEL_VALUE_LENGTH = 63
 
 
-def reserved_node_step(ordinary_fix: Fix, failures: Failures) -> ChangeStep | None:
+def reserved_node_step(changes: Sequence[Change], failures: Failures) -> ChangeStep | None:
     """Return an untested step that adds one tainted node for each unscheduled pod.
 
-    Return None unless the pods belong to one workload, and `ordinary_fix` only adds nodes, more than two for each pod.
+    Return None unless the pods belong to one workload, and the `changes` only add nodes, more than two for each pod.
     """
-    additions = [change for change in ordinary_fix.changes if isinstance(change, AddNode)]
+    additions = [change for change in changes if isinstance(change, AddNode)]
     workloads = {pod.workload for pod in failures.pods}
-    if len(workloads) != 1 or len(additions) < len(ordinary_fix.changes):
+    if len(workloads) != 1 or len(additions) < len(changes):
         return None
     node_count = pod_count(failures.pods)
     if sum(addition.count for addition in additions) <= _MAX_NODES_PER_POD * node_count:

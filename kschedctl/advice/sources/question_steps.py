@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.losses import losses_of
+from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
@@ -240,9 +240,8 @@ def deadlock_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
     The search tries these before new nodes, because such nodes would only be needed during rollouts.
     """
-    earlier = changes_of(failures.steps)
     for steps in surge_steps(trials, failures):
-        if losses_of([*earlier, *changes_of(steps)], failures.definitions) <= losses_of(earlier, failures.definitions):
+        if not added_losses(failures.steps, changes_of(steps), failures.definitions):
             yield steps
 
 

@@ -1,15 +1,17 @@
-"""Turn a proposal into a step of a fix: the changes where its objects are defined, and what they cost.
+"""Turn the proposals of checks into steps: the changes where their objects are defined, and what they cost.
 
 For example, a patch of a live StatefulSet's template also needs its pending pod deleted, and restarts the others.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
 
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.harms import harms_of_loosening
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import deletion_clause, object_changes, with_unstarted_pods_deleted
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
@@ -19,11 +21,56 @@ from kschedctl.objects.json_patch import Operation, fitted_patch, value_at
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.object_changes import AddObject
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.growth.trial import GrowthTrial
+from kschedctl.whatif.template_proposals import leave_failed_nodes, respect_cordons
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
+
+_MAX_ALTERNATIVES: Final = 2
+
+
+def proposal_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Yield each proposal for the first obstacle that has any, unless that obstacle then makes it again."""
+    if failures.simulations and any(step.kind is not FixKind.EDIT for step in failures.steps):
+        return  # Proposals come first, and running the checks after every other step would be slow.
+    for step in _next_steps(trials, failures)[:_MAX_ALTERNATIVES]:
+        steps = (*failures.steps, step)
+        if step in failures.steps or trials.refuses(steps):
+            continue
+        outcome = trials.outcome(steps)
+        if outcome.passes or step not in _next_steps(trials, trials.failures(outcome.simulations, steps)):
+            yield (step,)
+
+
+def _next_steps(trials: Trials, failures: Failures) -> list[ChangeStep]:
+    """Return the alternative steps for the first obstacle whose proposals can be made."""
+    for proposals in _proposals_by_obstacle(trials, failures):
+        repairs = (proposal for proposal in proposals if proposal.is_repair)
+        steps = (step_of_proposal(proposal, failures.definitions, failures.steps) for proposal in repairs)
+        if possible_steps := [step for step in steps if step is not None]:
+            return possible_steps
+    return []
+
+
+def _proposals_by_obstacle(trials: Trials, failures: Failures) -> Iterator[Iterable[Proposal]]:
+    """Yield the proposals for each blocker of the checks, and then for each obstacle in the failing simulations."""
+    question = trials.question
+    yield from question.proposals_of_blockers(trials.result(question.main, failures.steps), failures.inputs)
+    for simulation, result in failures.failing:
+        for pod in filter(simulation.counts, result.unscheduled):
+            if pod.blocked and pod.blocked.code == BlockCode.NEVER_EVICTED:
+                yield leave_failed_nodes(pod.workload, result.api_state)
+            if pod.violations and pod.workload.kind == "Pod":  # No check reports an invalid pod.
+                yield [edit.proposal([pod.workload]) for edit in pod.violations[0].edits]
+        if isinstance(result, DrainSimulation):
+            yield from (respect_cordons(pod.workload, result.api_state) for pod in result.returning_pods)
+        if isinstance(result, GrowthTrial):
+            yield from (reason.wording.proposals for reason in result.unscaled.values() if reason.wording)
 
 
 def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Steps = ()) -> ChangeStep | None:

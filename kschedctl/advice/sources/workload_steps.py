@@ -8,16 +8,15 @@ eleven. Each generator yields alternative proposals, which the caller tests agai
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import CandidateFix
-from kschedctl.advice.question import FailedSimulation, Failures
-from kschedctl.advice.question_steps import MAX_WORKLOADS
-from kschedctl.advice.trials import Trials
+from kschedctl.advice.question import FailedSimulation, Failures, PodToFix
+from kschedctl.advice.sources.question_steps import MAX_WORKLOADS
+from kschedctl.advice.trials import Trials, without_preemption
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.edits import Reference
@@ -25,14 +24,19 @@ from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.json_patch import Operation, to_document, value_at
 from kschedctl.objects.phrases import format_names, join_sentences
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.orders import Question
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import replica_count
+
+
+def pod_steps(trials: Trials, blocked: PodToFix) -> Iterator[Steps]:
+    """Propose the best confirmed candidates of the one pod that a question is about. This needs no trial."""
+    confirmation = Confirmation(trials, FailedSimulation(trials.question.main), blocked)
+    fixes = [fix for fix in map(confirmation.confirm, confirmation.own_candidates()) if fix is not None]
+    for fix in blocked.pod_search.run(confirmation.confirm, fixes) if blocked.pod_search else fixes:
+        if blocked.target.can_apply(fix.steps):
+            yield (confirmation.tested_step(fix),)
 
 
 def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -97,27 +101,13 @@ def preemptor_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     if not preemptors:
         return
     # Without preemption, the DaemonSet's own pods stay pending, so the usual search finds requests that fit.
-    question = Question(partial(_without_preemption, simulation.question))
+    question = without_preemption(simulation.question)
     trial = trials.attempt([FailedSimulation(question)], failures.steps)
     if trial is None:
         return
     for (step,) in workload_steps(trials, trial):
         if step.kind is FixKind.REQUEST and step.workloads <= preemptors:
             yield (replace(step, workloads=frozenset()),)  # The step helps the victims, and not the DaemonSet.
-
-
-def _without_preemption(
-    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec
-) -> SimulationResult:
-    return question.run(session, replace(options, preemption=False), spec)
-
-
-def nodes_may_help(trials: Trials, failures: Failures) -> bool:
-    """Return False if many workloads fail, and no new node helps the one that stands for their main cause."""
-    if len(failures.workloads) <= MAX_WORKLOADS:
-        return True
-    candidates = _candidates(trials, failures, failures.workloads_by_cause[0][0])
-    return any(fix.steps[0].kind == FixKind.NEW_NODE for fix, _ in candidates)
 
 
 def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[CandidateFix, Confirmation]]:
@@ -142,7 +132,7 @@ def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation, earlier
     fix = confirmation.confirm(candidate)
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
-    return confirmation.step(fix)
+    return confirmation.tested_step(fix) if confirmation.step(fix) else None
 
 
 def widened_to_peers(

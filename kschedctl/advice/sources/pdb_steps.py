@@ -7,12 +7,11 @@ which passes if all the PDB's pods on the drained nodes then move to other nodes
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix, FixReach, placed_on
-from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.stages.pdb_fixes import overlap_candidates, pdb_candidates
@@ -24,15 +23,23 @@ from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.whatif.disruption.drain import DrainSimulation
 
 
+class PdbTrial(NamedTuple):
+    """A step for one PDB, and the nodes to which its pods then move. There are none if the step is not enough."""
+
+    step: ChangeStep
+    pdb: Reference
+    nodes: Sequence[str]
+
+
 class _PdbSearch:
     """The progress through the candidates for one PDB.
 
-    The candidates come in groups of alternatives. Each group contributes one entry to `fixes`.
+    The candidates come in groups of alternatives. Each group contributes one entry to `results`.
     """
 
     def __init__(self, pdb_state: PdbState, groups: list[list[ChangeStep]]) -> None:
         self.pdb_state = pdb_state
-        self.fixes: list[Fix] = []
+        self.results: list[PdbTrial] = []
         self.remaining_groups = [group for group in groups if group]
         self._index_in_group = 0
 
@@ -41,9 +48,11 @@ class _PdbSearch:
         """The step to try next."""
         return self.remaining_groups[0][self._index_in_group]
 
-    def finish_group(self, fix: Fix) -> None:
-        """Record the fix for the current group, and skip the group's other alternatives."""
-        self.fixes.append(fix)
+    def finish_group(self, step: ChangeStep, nodes: Sequence[str] = ()) -> None:
+        """Record the step for the current group, and skip the group's other alternatives."""
+        self.results.append(
+            PdbTrial(step, Reference("PodDisruptionBudget", *object_key(self.pdb_state.source)), nodes)
+        )
         del self.remaining_groups[0]
         self._index_in_group = 0
 
@@ -56,11 +65,11 @@ class _PdbSearch:
         self._index_in_group += 1
         if self._index_in_group == len(group):
             fallback = next((step for step in group if step.scaled), group[0])
-            self.finish_group(Fix((fallback,)))
+            self.finish_group(fallback)
 
 
-def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
-    """Return fixes for each PDB that blocks a drain: at most one for ready pods, and one for unready pods.
+def pdb_trials(trials: Trials, failures: Failures) -> list[PdbTrial]:
+    """Return steps for each PDB that blocks a drain: at most one for ready pods, and one for unready pods.
 
     Each trial tests the next candidate of every PDB at once, so more PDBs do not need more trials.
     """
@@ -81,12 +90,10 @@ def pdb_fixes(trials: Trials, failures: Failures) -> list[Fix]:
             step = search.candidate
             nodes = _replacement_nodes(trial, failures, search.pdb_state, step) if trial else []
             if nodes:
-                fix = Fix((step,), step.kind.cost, placed_on(nodes, 0), reach=FixReach.CAUSE, scope="workload")
-                target = PatchTarget(Reference("PodDisruptionBudget", *object_key(search.pdb_state.source)))
-                search.finish_group(replace(fix, definitions=failures.definitions, target=target))
+                search.finish_group(step, nodes)
             else:
                 search.reject_candidate()
-    return [fix for search in searches for fix in search.fixes]
+    return [result for search in searches for result in search.results]
 
 
 def _candidates_by_pdb(failures: Failures) -> dict[str, tuple[PdbState, list[list[ChangeStep]]]]:
@@ -134,7 +141,7 @@ def _replacement_nodes(trial: Failures, before: Failures, pdb_state: PdbState, s
 
 def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Propose the best step of every blocking PDB together. If only one PDB blocks, also propose its second best."""
-    steps_by_pdb = group_pairs((step.subject, step) for fix in pdb_fixes(trials, failures) for step in fix.steps)
+    steps_by_pdb = group_pairs((trial.pdb, trial.step) for trial in pdb_trials(trials, failures))
     if steps_by_pdb:
         yield tuple(alternatives[0] for alternatives in steps_by_pdb.values())
     if len(steps_by_pdb) == 1:

@@ -1,0 +1,226 @@
+"""Decide how much a fix is shown to solve. Only this module builds a `Fix`, and only `Judge.outcome` asks again.
+
+Trials can reject a step, or let the search hope that it is enough. But a searched fix passes only if the user's own
+question, asked with the very changes that a report prints, has no failure left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.fix import CandidateFix, Fix, FixReach, FixScope, Proof, placed_on
+from kschedctl.advice.losses import added_losses
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
+from kschedctl.advice.sources.pdb_steps import PdbTrial
+from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import change_step
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.workloads.workload import WorkloadKey
+
+_Report = TypeVar("_Report", bound=Struct)
+
+
+class FixQuestion(Struct, frozen=True, kw_only=True):
+    """What a command supplies to the search.
+
+    Attributes:
+        definitions: The release and the cluster, without any fix.
+        ask: Answers the question with further changes, and searches for no fixes.
+        outcome: What fails without a fix.
+        trials: Repeats the simulations that fail. Without it, only the `options` of the outcome are tried.
+        pod: The pod that stands for the one workload that the question is about, if there is one.
+        parts: The fixes for single failures, if the options consist of their steps.
+        source_kinds: The kinds of the sources to take steps from.
+        ruled_out: The kinds of step that would only hide the cause.
+        scope: What the fixes are sought for.
+    """
+
+    definitions: Definitions
+    ask: Callable[[Sequence[Change]], FixOutcome]
+    outcome: FixOutcome
+    trials: Trials | None = None
+    pod: PodToFix | None = None
+    parts: Sequence[Fix] = ()
+    source_kinds: Collection[FixKind] = frozenset(FixKind)
+    ruled_out: frozenset[str] = frozenset()
+    scope: FixScope = "question"
+
+
+class Draft(Struct, frozen=True):
+    """Steps with the `reach` that their trials suggest. `corrects_slip` is set if the first undoes a likely mistake."""
+
+    steps: Steps
+    reach: FixReach = FixReach.QUESTION
+    remaining: frozenset[WorkloadKey] = frozenset()
+    depends_on_order: bool = False
+    corrects_slip: bool = False
+
+
+class Judge:
+    """Turns the drafts for one question into fixes. `blocked` are the workloads that fail without any."""
+
+    def __init__(self, question: FixQuestion, blocked: frozenset[WorkloadKey], costs: Mapping[str, float]) -> None:
+        self._question = question
+        self._blocked = blocked
+        self._costs = costs
+        self.outcomes: dict[str, FixOutcome] = {}
+
+    def outcome(self, steps: Steps) -> FixOutcome:
+        """Ask the question with the changes of some steps."""
+        changes = self._unproven(steps).changes
+        if (key := repr(changes)) not in self.outcomes:
+            self.outcomes[key] = NO_BETTER  # This stands if the changes cannot be simulated.
+            with candidate_errors():
+                self.outcomes[key] = self._question.ask(changes)
+        return self.outcomes[key]
+
+    def fix(self, draft: Draft) -> Fix:
+        """Return a draft as a fix. If it claims that the question passes, that is checked here."""
+        fix = replace(
+            self._unproven(draft.steps),
+            reach=draft.reach,
+            remaining=draft.remaining,
+            depends_on_order=draft.depends_on_order,
+        )
+        trials = self._question.trials
+        first = draft.steps[0]
+        pod_trial = trials.pod_trials.get((first.subject, first.text)) if trials else None
+        priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
+        fix = replace(fix, cost=pod_trial.cost if pod_trial else self._costs[priced_kind])
+        if trials and (pod := self._question.pod) and first.text and not draft.steps[1:]:
+            fix = self._for_pod(fix, trials, pod, pod_trial)
+        elif fix.is_complete:
+            fix = limited_by(fix, self.outcome(draft.steps))
+        if not (fix.is_complete or all(part.removes_cause for part in fix.combined_fixes)):
+            fix = replace(fix, reach=min(fix.reach, FixReach.PARTIAL))
+        if any(part.depends_on_order for part in fix.combined_fixes):
+            fix = replace(fix, depends_on_order=True)
+        return with_losses(replace(fix, helps=self._blocked - fix.remaining))
+
+    def _unproven(self, steps: Steps) -> Fix:
+        question = self._question
+        reduced = (replace(part, steps=tuple(step for step in part.steps if step in steps)) for part in question.parts)
+        parts = [part for part in reduced if part.steps]
+        definitions = None if parts else question.definitions
+        return Fix(steps, scope=question.scope, definitions=definitions, combined_fixes=tuple(parts))
+
+    def _for_pod(self, fix: Fix, trials: Trials, pod: PodToFix, pod_trial: CandidateFix | None) -> Fix:
+        """Add where a step takes the question's pod. The test for that pod alone may be all that is affordable."""
+        main = FailedSimulation(trials.question.main, lambda task: task.workload == pod.workload)
+        can_try = self._question.definitions.can_make(fix.steps[0].changes) and trials.can_try(main, fix.steps)
+        trial = trials.attempt([main], fix.steps) if can_try else None
+        own_pods = list(filter(main.counts, trial.results[0].tasks)) if trial else []
+        if pod_trial is None:
+            placement = placed_on(dict.fromkeys(task.node or "" for task in own_pods), 0)
+            fix = replace(fix, verification=placement, scope="workload", target=pod.target)
+            return limited_by(fix, self.outcome(fix.steps)) if fix.is_complete else fix
+
+        fix = _with_pod_trial(fix, pod_trial, pod.target)
+        is_lone_pod = pod.workload.kind == "Pod" and not pod.is_in_group and not trials.question.rival_count
+        if not fix.is_complete:
+            return fix
+        if own_pods or (trial and is_lone_pod):
+            fix = limited_by(fix, self.outcome(fix.steps))
+        elif is_lone_pod:
+            if self._question.outcome.is_blocked or not trials.question.is_about_one_pod:
+                fix = limited_by(fix, STILL_FAILS)  # Otherwise the test for one pod was the whole question.
+        elif fix.verification.unscheduled_replicas is None or (pod.workload.kind == "Pod" and not pod.is_in_group):
+            return replace(fix, reach=FixReach.ONE_POD)
+        else:
+            fix = limited_by(fix, STILL_FAILS)
+        if trials.question.is_about_one_pod and fix.verification.victims:
+            return limited_by(fix, STILL_FAILS)
+        if pod.represents_identical_bare_pods and not fix.is_complete:
+            return replace(fix, reach=FixReach.ONE_POD)
+        has_race = fix.is_complete and trial and trials.other_orders([main], fix.steps)
+        return replace(fix, depends_on_order=bool(has_race))
+
+
+def _with_pod_trial(fix: Fix, pod_trial: CandidateFix, target: PatchTarget) -> Fix:
+    return replace(
+        fix,
+        cost=pod_trial.cost,
+        verification=pod_trial.verification,
+        trial_risk=pod_trial.trial_risk,
+        scope="workload",
+        target=target,
+        candidates=pod_trial.steps,
+    )
+
+
+def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
+    """Lower a fix's claims to what an outcome with that fix supports. No claim is ever raised."""
+    reach = FixReach.QUESTION if outcome.passes else FixReach.CAUSE
+    if outcome.keeps_cause and not outcome.passes:
+        reach = FixReach.PARTIAL if outcome.remaining else FixReach.FAILED
+    return replace(
+        fix,
+        reach=min(fix.reach, reach),
+        depends_on_order=fix.depends_on_order or outcome.depends_on_order,
+        helps=fix.helps - outcome.remaining,
+        remaining=fix.remaining | outcome.remaining,
+        obstacle=outcome.obstacle,
+    )
+
+
+def beside_other_failures(report: _Report, proof: Proof) -> _Report:
+    """Lower the `proof` in the report of a fix, for a list in which other items fail. `one-pod` is lower still."""
+    return report if proof == "one-pod" else replace(report, proof="partial")
+
+
+def without_repeated_changes(fixes: Iterable[Fix]) -> list[Fix]:
+    """Return the fixes for separate failures, each without the changes that an earlier one makes."""
+    parts: list[Fix] = []
+    for fix in fixes:
+        made = changes_of(step for part in parts for step in part.steps)
+        steps = (replace(step, changes=tuple(new for new in step.changes if new not in made)) for step in fix.steps)
+        if new_steps := tuple(step for step in steps if step.changes):
+            parts.append(replace(fix, steps=new_steps))
+    return parts
+
+
+def restated(step: ChangeStep, helps: Iterable[WorkloadKey], definitions: Definitions, outcome: FixOutcome) -> Fix:
+    """Return a command's own result, such as the nodes of a plan, in the form of a fix. No search has found it."""
+    fix = Fix((step,), reach=FixReach.QUESTION, helps=frozenset(helps), scope="result", definitions=definitions)
+    return with_losses(limited_by(fix, outcome))
+
+
+def one_pod_fixes(pod_trials: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
+    """Return the fixes for a question about one scheduling cycle. That test is complete only for a bare pod."""
+    reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
+    fixes = []
+    for pod_trial in pod_trials:
+        step = change_step(pod_trial, target, definitions)
+        if target.can_apply(pod_trial.steps) and not definitions.refuses(step.changes):
+            fixes.append(
+                with_losses(_with_pod_trial(Fix((step,), reach=reach, definitions=definitions), pod_trial, target))
+            )
+    return fixes
+
+
+def pdb_fix(trial: PdbTrial, definitions: Definitions) -> Fix:
+    """Return the step with which a drain gets past one PDB."""
+    fix = Fix((trial.step,), trial.step.kind.cost, placed_on(trial.nodes, 0), reach=FixReach.CAUSE, scope="workload")
+    return with_losses(replace(fix, definitions=definitions, target=PatchTarget(trial.pdb)))
+
+
+def with_losses(fix: Fix) -> Fix:
+    """Return a fix in which each step has what it loses beyond the steps before it."""
+    if fix.definitions is None or fix.reach is FixReach.FAILED:
+        return fix  # The parts of a combined fix have their losses, and a failed fix is not shown.
+    steps: list[ChangeStep] = []
+    for step in fix.steps:
+        victims = () if steps else fix.verification.victims
+        losses = step.losses | added_losses(steps, step.changes, fix.definitions, victims)
+        risk = Risk.DISRUPTIVE if any(loss.destroys_data for loss in losses) else step.risk
+        steps.append(replace(step, losses=losses, risk=risk))
+    return replace(fix, steps=tuple(steps))

@@ -1,0 +1,115 @@
+"""Order the fixes of a question by one rule, and leave out those that add nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+
+from kschedctl.advice.fix import Fix, FixReach
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, changes_of, gives_way
+from kschedctl.causes.suspect import SuspectField
+from kschedctl.objects.loss import LossKind
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.reports.grouping import grouped
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+
+
+def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float]) -> list[Fix]:
+    """Return the best few fixes, best first. The best of each approach is always among them."""
+    if any(fix.is_complete and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
+        fixes = [fix for fix in fixes if fix.is_complete or fix.candidates]
+    if any(fix.reach is not FixReach.PARTIAL and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
+        fixes = [fix for fix in fixes if fix.reach is not FixReach.PARTIAL]
+    if any(fix.kinds[0] in (FixKind.AUTOSCALE, FixKind.POOL_LIMIT) for fix in fixes):
+        # An autoscaler already adds the nodes.
+        fixes = [fix for fix in fixes if fix.kinds[0] is not FixKind.NEW_NODE and not fix.steps[0].is_last_resort]
+    if all(fix.risk is Risk.DISRUPTIVE for fix in fixes):
+        # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
+        fixes = [fix for fix in fixes if not fix.steps[0].loses(LossKind.SANDBOX)]
+    # A user who sets the costs gets the order that follows from them.
+    ordered = sorted(fixes, key=_preference if costs == COSTS else lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
+    best: list[Fix] = []
+    for fix, *_ in grouped(ordered, _effect_key):
+        is_new_approach = all(Approach.of(other.kinds[0]) is not Approach.of(fix.kinds[0]) for other in best)
+        is_wanted = len(best) < limits.max_fixes or is_new_approach
+        if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
+            best.append(fix)
+    return best
+
+
+def _preference(fix: Fix) -> tuple[object, ...]:
+    first = fix.steps[0]
+    corrects_mistake = first.kind in MISTAKE_KINDS or _only_restores_lowered_requests(fix)
+    return (
+        fix.risk is Risk.DISRUPTIVE,
+        FixKind.DATA_LOSS in fix.kinds,
+        len(fix.remaining),
+        gives_way(fix.steps) and first.kind is not FixKind.EDIT,
+        not corrects_mistake,
+        first.kind is FixKind.PRIORITY,
+        first.loses(LossKind.OUTAGE),
+        inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
+        not first.evidence,
+        fix.depends_on_order,
+        len(fix.steps) if first.kind is FixKind.EDIT else 0,
+    )
+
+
+def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits) -> bool:
+    """Return whether `step` is worth showing next to `best_step`.
+
+    A last resort is so only beside another, except that larger nodes are the alternative to a lower request.
+
+    If `best_step` corrects a mistake, a step that builds on the mistake is not either. For a misspelled
+    storageClassName, one such step would create a StorageClass with the misspelled name.
+    """
+    if step.is_last_resort:
+        keeps_request = step.kind is FixKind.NEW_NODE and best_step.kind is FixKind.REQUEST
+        return best_step.is_last_resort or keeps_request or limits.allow_disruptive
+    if best_step.kind not in MISTAKE_KINDS:
+        return True
+    if step.kind is FixKind.TOLERATION:
+        return not any("/tolerations" in field.path for part in best_step.instructions for field in part.evidence)
+    if step.kind is FixKind.QUOTA:
+        return best_step.kind is not FixKind.REVERT
+    added = {change.reference for change in step.changes if isinstance(change, AddObject)}
+    deleted = {change.reference for change in step.changes if isinstance(change, Delete)}
+    return added <= deleted and step.kind not in (FixKind.UNDO, FixKind.EDIT)
+
+
+def _effect_key(fix: Fix) -> object:
+    """Return a key that is equal for fixes that make the same changes.
+
+    Patches are compared by the values that they write, whatever their order and the deletions that go with them.
+    """
+    changes = changes_of(fix.steps)
+    patches = [change for change in changes if isinstance(change, JsonPatch)]
+    if not patches or not all(isinstance(change, JsonPatch | Delete) for change in changes):
+        return repr(changes or fix.text)
+    return frozenset(
+        (patch.reference, operation["path"], repr(operation.get("value")))
+        for patch in patches
+        for operation in patch.operations
+    )
+
+
+def _only_restores_lowered_requests(fix: Fix) -> bool:
+    """Return whether all that a fix does is to undo cuts in CPU or memory requests. Such a fix is listed first.
+
+    A lower request raises the utilization that an HPA sees, so the HPA may add more replicas than fit. The cut was
+    meant to save capacity, so adding nodes would defeat its purpose.
+    """
+    if any(step.kind is not FixKind.UNDO for step in fix.steps):
+        return False
+    restored_fields = [field for step in fix.steps for field in step.evidence]
+    return bool(restored_fields) and all(_is_lowered_request(field) for field in restored_fields)
+
+
+def _is_lowered_request(field: SuspectField) -> bool:
+    if not field.path.endswith(("/requests/cpu", "/requests/memory")) or not field.now or not field.before:
+        return False
+    return parse_quantity(field.now) < parse_quantity(field.before)
