@@ -180,6 +180,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Yield the supporting facts that follow from the cause's own fields. Other code adds `remarks` later."""
         return iter(())
 
+    def as_evidence(self) -> Sequence[Remark]:
+        """Return what the reader must still learn if another cause gets the headline, and no table shows it."""
+        return ()
+
     def summary(self) -> str:
         """Return `text` without what differs between workloads with the same cause."""
         return self.text()

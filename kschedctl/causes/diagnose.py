@@ -7,29 +7,31 @@ The work has two phases, because a simulation goes on after a pod is rejected:
 2. `diagnose` runs if the pod is still pending at the end. It looks for a cause behind the symptom, such as a node
    pool at its limit, and otherwise keeps the symptom.
 
-`registry.py` lists the functions that know the single causes.
+`registry.py` lists the functions that know the single causes. They only make offers, and `headline.py` chooses.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import registry
-from kschedctl.causes.base import BlockCause
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.bystanders import Bystanders
 from kschedctl.causes.comparisons.closest import compare_with_closest
-from kschedctl.causes.comparisons.wording import with_compared_values
+from kschedctl.causes.comparisons.wording import compared_values
 from kschedctl.causes.facts import FailedAttempt, Origins, PodFacts
+from kschedctl.causes.headline import Offer, cause_from_offers
 from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
 from kschedctl.causes.observations import observed_clause, with_node_scope
 from kschedctl.causes.omissions import InputOmission, input_omission
+from kschedctl.causes.pods.daemon_sets import shortage_on_all_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.symptom import filter_rejection, with_closest_obstacle_first
-from kschedctl.causes.volumes.published_capacity import with_capacity_advice
+from kschedctl.causes.symptom import filter_rejection, rejection_on_closest_node
+from kschedctl.causes.volumes.published_capacity import capacity_advice
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -47,21 +49,24 @@ def diagnose(facts: PodFacts) -> BlockCause:
     if isinstance(facts.symptom, InputOmission):
         # The input lacks an object, so any fault that a detector found in the cluster could be false.
         return facts.symptom
-    comparison = compare_with_closest(facts)
-    cause = _detect_cause(facts) or with_closest_obstacle_first(facts.symptom, comparison.node)
-    for refine in registry.REFINERS:
-        cause = refine(cause, facts)
-    cause = replace(cause, mismatches=comparison.mismatches)
-    cause = with_compared_values(cause, facts)
-    return with_capacity_advice(cause, facts, comparison.node)
+    closest = compare_with_closest(facts)
+    symptom = shortage_on_all_nodes(facts) or rejection_on_closest_node(facts.symptom, closest.node) or facts.symptom
+    facts = facts.with_symptom(replace(symptom, mismatches=closest.mismatches))
+    remarks = [remark for remark_on in registry.FINAL_REMARKERS for remark in remark_on(facts)]
+    comparisons = [*compared_values(facts, remarks), *capacity_advice(facts, closest.node)]
+    facts = facts.with_symptom(facts.symptom.with_remarks(*comparisons, *remarks))
+    cause = cause_from_offers(facts.symptom, list(_offers(facts, remarks)))
+    return replace(cause, mismatches=closest.mismatches)
 
 
-def _detect_cause(facts: PodFacts) -> BlockCause | None:
-    """Return the cause from the first detector that recognizes the pod's situation, if any does."""
-    for detect in registry.DETECTORS:
-        if cause := detect(facts):
-            return cause
-    return None
+def _offers(facts: PodFacts, remarks: Sequence[Remark]) -> Iterator[Offer]:
+    """Yield the offers by precedence. No source sees what another has offered."""
+    if detected := next(filter(None, (detect(facts) for detect in registry.DETECTORS)), None):
+        yield detected.with_remarks(*(remark for remark in remarks if remark not in detected.remarks))
+    elif facts.symptom.names_fault:
+        yield facts.symptom
+    for explain in registry.EXPLAINERS:
+        yield from explain(facts)
 
 
 def compared_symptom(facts: PodFacts) -> BlockCause:

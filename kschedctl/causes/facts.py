@@ -257,6 +257,8 @@ class PodFacts(Struct, frozen=True, dict=True):
         is_extra_replica: Whether the pod is a hypothetical further replica of a workload in the cluster.
         is_update: Whether the pod is from a manifest that updates a workload in the cluster.
         is_settled: Whether the controllers have done all that they can.
+        preemptors: The workloads that have preempted this workload's pods in the simulation, the latest first.
+        pending_pods: The workload's unschedulable pods at the end of that simulation.
     """
 
     session: Session
@@ -270,6 +272,14 @@ class PodFacts(Struct, frozen=True, dict=True):
     is_extra_replica: bool = False
     is_update: bool = False
     is_settled: bool = False
+    preemptors: Sequence[WorkloadKey] = ()
+    pending_pods: Sequence[PodRecord] = ()
+
+    def with_symptom(self, symptom: BlockCause) -> PodFacts:
+        """Return a copy with another symptom. It keeps the cached properties, none of which reads the symptom."""
+        facts = replace(self, symptom=symptom)
+        vars(facts).update(vars(self))
+        return facts
 
     @cached_property
     def demands(self) -> NodeDemands:

@@ -8,7 +8,8 @@ The tables are used in this order:
 
 1. When a scheduling attempt fails: `DESCRIBERS`, `ATTEMPT_DETECTORS`, `ORIGIN_REFINERS` and `REMARKERS`. They see the
    cluster as the scheduler saw it, and their result is called the symptom.
-2. When the simulation has ended and the pod is still pending: `DETECTORS` and `REFINERS`. They may run simulations.
+2. When the simulation has ended and the pod is still pending: `FINAL_REMARKERS`, `DETECTORS` and `EXPLAINERS`. They
+   may run simulations. They only make offers, among which `headline.choose_headline` chooses.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import lost_zones, rollouts, workload_growth
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.headline import Offer
 from kschedctl.causes.nodes import cordons, missing_nodes, node_agents, node_selection
 from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
@@ -41,6 +43,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     provisioning.failed_provisioning,
     release_order.release_order,
     rollouts.old_revision,
+    rollouts.old_template,
     provisioning.storage_capacity,
     other_pods.too_few_domains,
     jobs.job_deadlock,
@@ -49,25 +52,25 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     failed_launches.dead_zone_launch,
     jobs.whole_job,
 ]
-"""Each function returns a cause behind the symptom, or None. The first cause wins."""
+"""Each function returns a cause behind the symptom, or None. Only the first cause is offered."""
 
-REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
-    daemon_sets.with_other_short_nodes,
-    daemon_sets.with_other_port_conflicts,
-    awaited_pods.with_awaited_pods,
-    rollouts.with_old_pods,
-    rollouts.with_old_template,
-    rollouts.with_old_job,
-    rollouts.with_dropped_rule,
-    refused_claims.with_classless_volume,
-    planned_nodes.with_planned_attach_limit,
-    failed_launches.with_backoff,
-    failed_launches.with_failed_launch,
-    scale_up.with_scale_up,
-    autoscalers.with_outage,
-    preemptors.with_recorded_preemptor,
+EXPLAINERS: Final[list[Callable[[PodFacts], Iterator[Offer]]]] = [
+    awaited_pods.awaited_pods,
+    failed_launches.group_backoff,
+    failed_launches.failed_launch,
+    scale_up.no_scale_up,
+    autoscalers.autoscaler_outage,
+    preemptors.past_preemption,
 ]
-"""Each function gets the cause so far, and returns it unchanged, extended or replaced. All run, in this order."""
+"""Each function offers why the symptom arose or lasts, such as why no node comes. They are listed by precedence."""
+
+FINAL_REMARKERS: Final[list[Callable[[PodFacts], Iterator[Remark]]]] = [
+    daemon_sets.port_conflicts,
+    rollouts.old_pods_in_the_way,
+    refused_claims.classless_volume,
+    planned_nodes.planned_attach_limit,
+]
+"""Each function yields facts about the symptom that only the finished simulation shows."""
 
 ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
     lost_zones.lost_zone,
@@ -98,8 +101,7 @@ use `inherited.py` and `volumes/claim_trace.py`.
 """
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
-    claims.with_lost_location,
-    claims.with_migrated_volume,
+    claims.with_unreachable_volume,
     claims.with_unknown_host,
     unusable_claims.with_claim_holders,
     node_selection.with_open_zones,

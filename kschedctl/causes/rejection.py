@@ -52,6 +52,7 @@ _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.NODE_AFFINITY: "the node affinity",
     CauseCode.POD_AFFINITY: "the pod affinity",
 }
+_COMPARISON_CODES: Final = ("ChangedValue", "PoolComparison", "Comparison")
 _SELF_EXPLAINING_CAUSES: Final = (
     *SELECTING_CAUSES,
     CauseCode.INSUFFICIENT_RESOURCE,
@@ -161,7 +162,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             yield Remark(self.main.cause.code, self.symptom_text())
         if lead and not lead.stated_change:  # The headline has the change already.
             yield lead
-        blames_one_field = self._has_changed_setting or (lead is not None and lead.code == "Comparison")
+        blames_one_field = self._has_changed_setting or (lead is not None and lead.code in _COMPARISON_CODES)
         for remark in (*self.details(), *self.remarks):
             if remark is not lead:
                 is_aside = remark.is_aside or (blames_one_field and remark in self.surroundings and not remark.hint)

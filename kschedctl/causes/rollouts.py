@@ -1,10 +1,10 @@
 """Explain a pending pod by the pods of its workload's old revision.
 
 Old pods can be in the way. A Deployment with one pod on each of three nodes and a required anti-affinity has no node
-for a fourth pod, and with `maxUnavailable: 0` it deletes no old pod first. `with_old_pods` detects that.
+for a fourth pod, and with `maxUnavailable: 0` it deletes no old pod first. `old_pods_in_the_way` detects that.
 
-The pending pod can also be the old one, whose template has since been corrected. `old_revision` detects that for a
-StatefulSet, `with_old_template` for a Deployment, and `with_old_job` for a CronJob.
+The pending pod can also be the old one, whose template has since been corrected. `old_template` detects that.
+`old_revision` has the one case with a safe fix: a StatefulSet's pending pod that only needs to be deleted.
 
 Each finding is verified by scheduling a pod again. `facts.pod` is the pending pod. A `Remark` adds a fact to its
 cause, and the remark's `reason`, if set, is offered for the headline.
@@ -134,50 +134,59 @@ def _awaits_update(record: PodRecord, stateful_set: StatefulSet, facts: PodFacts
     return uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, pod_ordinal(record.name))
 
 
-def with_old_template(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Add a remark if the pod is from a Deployment's old template, and a pod from the current template would fit."""
+def old_template(facts: PodFacts) -> BlockCause | None:
+    """Blame pods that are older than their template, if a pod from the current template would fit in their place."""
     pod = facts.pod.pod.source
-    deployment = superseding_deployment(pod, facts.ownership.workload) if pod else None
-    if deployment is None or _selected_node(facts.session, expand_deployment(deployment, (), 1).pods[0]) is None:
-        return cause
-    status = kubectl_command("rollout", "status", f"deployment/{deployment.name}", namespace=deployment.namespace)
-    remark = Remark(
-        "OldTemplate",
-        f"the pod is from an old template, and a pod from the present template of {deployment.full_name} fits",
-        "Get the rollout to finish, which deletes this pod",
-        commands=(status,),
-    )
-    return cause.with_remarks(remark)
+    if pod is None or (controller := pod.metadata.controller) is None:
+        return None
+    find_workload = facts.ownership.workload
+    cause = facts.symptom
+    rival = None
+    if deployment := superseding_deployment(pod, find_workload):
+        current = expand_deployment(deployment, (), 1)
+        remark = Remark(
+            "OldTemplate",
+            f"the pod is from an old template, and a pod from the present template of {deployment.full_name} fits",
+            "Get the rollout to finish, which deletes this pod",
+            commands=(kubectl_command("rollout", "status", f"deployment/{deployment.name}", namespace=pod.namespace),),
+        )
+    elif cron_job := superseding_cron_job(pod, find_workload):
+        current = expand_cron_job(cron_job, max_pods=1)
+        cause = replace(cause, names_fault=True, fix_order=FixOrder.CANDIDATES_THEN_HINT)
+        remark = Remark(
+            "OldTemplate",
+            "a pod from the CronJob's current template fits",
+            f"Delete Job {controller.name}, which gives up that run",
+            reason=f"Job {controller.name} keeps an old template, with which {cause.text()}",
+        )
+    elif isinstance(owner := find_workload(facts.workload), StatefulSet) and (rival := _old_rival(owner, facts)):
+        current = expand_stateful_set(owner, [pod_ordinal(pod.name)])
+        # The symptom's remarks advise on a rule that the template no longer has.
+        cause = replace(filter_rejection(facts.reasons), fix_order=FixOrder.SAFE_FIX_THEN_HINT)
+        timing = " after applying the template" if facts.is_outdated else ""
+        remark = Remark(
+            "OldTemplate",
+            "the template no longer requires that, but pods keep the rule until they are replaced",
+            f"Delete pods {listed([rival.name, pod.name])}{timing}, "
+            f"if the application can do without {rival.name} while it restarts",
+            reason=f"the anti-affinity of its old revision allows one pod per {domain_noun(facts.main.cause.key)}",
+        )
+    else:
+        return None
+    fits = current.pods and _selected_node_without(facts, [rival] if rival else [], current.pods[0])
+    return cause.with_remarks(remark) if fits else None
 
 
-def with_old_job(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Blame the pod's Job if its CronJob has another template by now, with which a pod would fit."""
-    pod = facts.pod.pod.source
-    job = facts.pod.pod.metadata.controller
-    cron_job = superseding_cron_job(pod, facts.ownership.workload) if pod else None
-    new_pods = expand_cron_job(cron_job, max_pods=1).pods if cron_job else ()
-    if job is None or not new_pods or _selected_node(facts.session, new_pods[0]) is None:
-        return cause
-    remark = Remark(
-        "OldTemplate",
-        "a pod from the CronJob's current template fits",
-        f"Delete Job {job.name}, which gives up that run",
-        reason=f"Job {job.name} keeps an old template, with which {cause.text()}",
-    )
-    return replace(cause, names_fault=True, fix_order=FixOrder.CANDIDATES_THEN_HINT).with_remarks(remark)
-
-
-def with_dropped_rule(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Blame a StatefulSet's old pods if they keep an anti-affinity that its template no longer requires.
+def _old_rival(stateful_set: StatefulSet, facts: PodFacts) -> PodRecord | None:
+    """Return the last replica that repels the pod by an anti-affinity which the template no longer requires.
 
     The rule works in both directions, so recreating only the pending pod does not help.
     """
-    stateful_set = facts.ownership.workload(facts.workload)
-    if facts.main.cause.code not in _ANTI_AFFINITIES or not isinstance(stateful_set, StatefulSet):
-        return cause
+    if facts.main.cause.code not in _ANTI_AFFINITIES or facts.symptom.names_fault or not _pod_exists(facts):
+        return None
     affinity = stateful_set.spec.template.spec.affinity
-    if cause.names_fault or (affinity and affinity.pod_anti_affinity and affinity.pod_anti_affinity.required):
-        return cause
+    if affinity and affinity.pod_anti_affinity and affinity.pod_anti_affinity.required:
+        return None
     unusable_nodes = rejected_nodes(reason for reason in facts.reasons if reason.cause.code not in _ANTI_AFFINITIES)
     old_pods = (
         record
@@ -185,21 +194,7 @@ def with_dropped_rule(cause: BlockCause, facts: PodFacts) -> BlockCause:
         if record.pod_class.terms.required_anti and _awaits_update(record, stateful_set, facts)
         if facts.node_of(record).name not in unusable_nodes
     )
-    old_pod = max(old_pods, key=lambda record: pod_ordinal(record.name), default=None)
-    if old_pod is None or not _pod_exists(facts):
-        return cause
-    replacement = expand_stateful_set(stateful_set, [pod_ordinal(facts.pod.name)]).pods[0]
-    if _selected_node_without(facts, [old_pod], replacement) is None:
-        return cause
-    names = (old_pod.name, facts.pod.name)
-    remark = Remark(
-        "OldTemplate",
-        "the template no longer requires that, but pods keep the rule until they are replaced",
-        f"Delete pods {listed(names)}{' after applying the template' if facts.is_outdated else ''}, "
-        f"if the application can do without {old_pod.name} while it restarts",
-        reason=f"the anti-affinity of its old revision allows one pod per {domain_noun(facts.main.cause.key)}",
-    )
-    return replace(filter_rejection(facts.reasons), fix_order=FixOrder.SAFE_FIX_THEN_HINT).with_remarks(remark)
+    return max(old_pods, key=lambda record: pod_ordinal(record.name), default=None)
 
 
 class OldPods(Remark, frozen=True, kw_only=True):
@@ -225,24 +220,23 @@ class _BlockingPods(NamedTuple):
     node: str
 
 
-def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Add remarks that name the old pods in a new pod's way, and say what the update strategy does about them.
+def old_pods_in_the_way(facts: PodFacts) -> Iterator[Remark]:
+    """Yield remarks that name the old pods in a new pod's way, and say what the update strategy does about them.
 
-    The cause is returned unchanged if removing old pods does not help, or if the rollout may remove old pods and is
-    stuck all the same.
+    Yield nothing if removing old pods does not help, or if the rollout may remove old pods and is stuck all the same.
     """
     if facts.main.too_large or facts.main.excludes_nodes:
-        return cause  # The pod would not fit on empty nodes either.
+        return  # The pod would not fit on empty nodes either.
     blocking = _blocking_old_pods(facts)
     if blocking is None:
-        return cause
+        return
     workload = facts.ownership.workload(blocking.workload)
     max_surge, max_unavailable = _surge_limits(workload)
     are_terminating = all(record.pod.is_terminating for record in blocking.pods)
     if facts.is_settled and (are_terminating or max_unavailable):
-        return cause  # The simulated rollout has already removed all pods that it may.
+        return  # The simulated rollout has already removed all pods that it may.
     if max_unavailable and not are_terminating and _is_rollout_stuck(facts, blocking.workload):
-        return cause
+        return
 
     names = sorted(record.name for record in blocking.pods)
     subject = f"old pods {listed(names, 2)} are" if len(names) > 1 else f"old pod {names[0]} is"
@@ -260,9 +254,11 @@ def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
         max_unavailable=max_unavailable,
     )
     strategy = _strategy_remark(old_pods, workload, is_simulated=_pod_exists(facts))
-    if _outlasts_rollout(cause):  # The strategy is not the real cause, so its words are dropped.
-        return cause.with_remarks(old_pods, replace(strategy, text="", hint=""))
-    return cause.with_remarks(replace(strategy, reason=_old_pods_headline(old_pods, facts)), old_pods)
+    if _outlasts_rollout(facts.symptom):  # The strategy is not the real cause, so its words are dropped.
+        yield replace(strategy, text="", hint="")
+    else:
+        yield replace(strategy, reason=_old_pods_headline(old_pods, facts))
+    yield old_pods
 
 
 def _pod_exists(facts: PodFacts) -> bool:

@@ -46,18 +46,18 @@ def filter_rejection(
     return _build_rejection(reasons, origins.narrow(reasons), origins, surroundings)
 
 
-def with_closest_obstacle_first(cause: BlockCause, closest_node: str) -> BlockCause:
-    """Rebuild a plain rejection around the obstacle on the node that comes closest to taking the pod.
+def rejection_on_closest_node(cause: BlockCause, closest_node: str) -> FilterRejection | None:
+    """Return the rejection by the node that comes closest to taking the pod, if `cause` is about another obstacle.
 
     This matters if the pod's nodes fail on different constraints, such as a host port on one and an anti-affinity on
-    another. A shortage or a more specific cause is returned unchanged.
+    another. Return None for a shortage or a more specific cause.
     """
     if type(cause) is not FilterRejection or cause.names_fault or cause.main.cause.code in SHORTAGES:
-        return cause
+        return None
     closest_first = sorted(cause.narrowing.obstacles, key=lambda obstacle: closest_node not in obstacle.nodes)
     closest_reason = closest_first[0].reason
     if closest_reason is cause.main or outranks_size(cause.main, closest_reason, cause.reasons):
-        return cause
+        return None
     narrowing = cause.narrowing._replace(obstacles=closest_first)
     # The surroundings described the former main obstacle, so they no longer apply.
     return _build_rejection(cause.reasons, narrowing, cause.origins, surroundings=())

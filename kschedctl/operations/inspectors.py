@@ -8,11 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
-from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.other_schedulers import scheduler_refusal
-from kschedctl.causes.pods.preemptors import with_preemptor
 from kschedctl.causes.pools.scale_up import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
@@ -111,23 +109,23 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
                 is_outdated=pod.key in api_state.outdated_pods,
                 is_settled=True,
             )
-            cause = _with_simulated_preemptor(diagnose(facts), facts, result)
+            cause = diagnose(_with_preemptors(facts, result))
         diagnosed = replace(inspection, cause=cause)
         for candidate in (candidate for candidate in (pod, *others) if candidate.inspected is inspection):
             candidate.inspected = diagnosed
 
 
-def _with_simulated_preemptor(cause: BlockCause, facts: PodFacts, result: SimulationResult) -> BlockCause:
+def _with_preemptors(facts: PodFacts, result: SimulationResult) -> PodFacts:
     names = [eviction.preemptor for eviction in reversed(result.evictions) if eviction.workload == facts.workload]
     if not names:
-        return cause
+        return facts
     pending = [pod for pod in result.tasks if pod.workload == facts.workload and pod.pending]
     if any(pod.extra_copies for pod in pending):
-        return cause  # it wants more pods than were worth trying
+        return facts  # it wants more pods than were worth trying
     workloads = {pod.name: pod.workload for pod in result.tasks}
     preemptors = (workloads.get(name) or _running_workload(name, result) for name in names)
     records = [pod.record for pod in pending if pod.record and pod.outcome is Outcome.UNSCHEDULABLE]
-    return with_preemptor(cause, facts, preemptors, records)
+    return replace(facts, preemptors=list(preemptors), pending_pods=records)
 
 
 def _running_workload(full_name: str, result: SimulationResult) -> WorkloadKey:

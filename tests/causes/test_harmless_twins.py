@@ -9,7 +9,7 @@ import json
 import pytest
 
 from kschedctl.causes import registry
-from kschedctl.causes.headline import HEADLINE_CODES
+from kschedctl.causes.headline import HEADLINE_CODES, cause_from_offers
 from tests.gallery import causes as g
 from tests.gallery.clusters import A1, B1, ask, autoscaled
 from tests.support import chains
@@ -27,7 +27,7 @@ from tests.support.screen_laws import DELETES
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
-TABLES = ("DETECTORS", "ATTEMPT_DETECTORS", "REFINERS", "ORIGIN_REFINERS", "REMARKERS")
+TABLES = ("DETECTORS", "ATTEMPT_DETECTORS", "EXPLAINERS", "FINAL_REMARKERS", "ORIGIN_REFINERS", "REMARKERS")
 TABLE_BY_FUNCTION = {function.__name__: table for table in TABLES for function in getattr(registry, table)}
 WITHOUT_CLAIM = {
     "claim_neighbor",
@@ -39,13 +39,11 @@ WITHOUT_CLAIM = {
     "largest_consumer",
     "port_daemon_set",
     "with_claim_holders",
-    "with_classless_volume",
+    "classless_volume",
     "with_cordon_purpose",
-    "with_old_template",
     "with_open_zones",
-    "with_other_port_conflicts",
-    "with_other_short_nodes",
-    "with_planned_attach_limit",
+    "port_conflicts",
+    "planned_attach_limit",
     "with_unknown_host",
     "zone_share",
 }
@@ -218,24 +216,30 @@ CASES = {
     ),
     "unready_nodes": (starting_node(500), starting_node(HUGE)),
     "stuck_drain": with_twin(g.half_drained(), '"maxUnavailable": 1', '"maxUnavailable": 2'),
-    "with_awaited_pods": (
+    "awaited_pods": (
         needs_neighbors("root", cluster=chains.oversized()),
         needs_neighbors("root", cluster=map(elsewhere, chains.oversized())),
     ),
-    "with_old_pods": (
+    "old_pods_in_the_way": (
         update(ONE_PER_NODE, ONE_PER_NODE),
         update(ONE_PER_NODE, ONE_PER_NODE | {"nodeSelector": {"disk": "ssd"}}),
         TAINTED_DOMAIN,
     ),
-    "with_old_job": (old_job(100), old_job(HUGE)),
-    "with_dropped_rule": (old_replicas(), old_replicas(**ONE_PER_NODE), old_replicas(nodeSelector={"disk": "ssd"})),
-    "with_backoff": (g.CASES["GroupInBackoff"], ask("explain", nodes=group_in_backoff("NoActivity"))),
-    "with_failed_launch": (g.CASES["PoolLaunchFails"], Case("explain", p.failed_launch(pool="other"))),
-    "with_scale_up": (empty_group(GPU_TAINT), empty_group(m.POOL_TAINT)),
-    "with_outage": (stopped_karpenter(), stopped_karpenter(nodeSelector={"karpenter.sh/nodepool": "batch"})),
-    "with_recorded_preemptor": (after_preemption(500), after_preemption(HUGE)),
-    "with_lost_location": (g.CASES["VolumeTopology"], in_tree_volume({})),
-    "with_migrated_volume": (in_tree_volume({}), in_tree_volume({"topology.ebs.csi.aws.com/zone": "eu-west-1b"})),
+    "old_template/job": (old_job(100), old_job(HUGE)),
+    "old_template/rule": (old_replicas(), old_replicas(**ONE_PER_NODE), old_replicas(nodeSelector={"disk": "ssd"})),
+    "group_backoff": (g.CASES["GroupInBackoff"], ask("explain", nodes=group_in_backoff("NoActivity"))),
+    "failed_launch": (g.CASES["PoolLaunchFails"], Case("explain", p.failed_launch(pool="other"))),
+    "no_scale_up": (empty_group(GPU_TAINT), empty_group(m.POOL_TAINT)),
+    "autoscaler_outage": (stopped_karpenter(), stopped_karpenter(nodeSelector={"karpenter.sh/nodepool": "batch"})),
+    "past_preemption": (after_preemption(500), after_preemption(HUGE)),
+    "with_unreachable_volume/zone": (
+        g.CASES["VolumeTopology"],
+        in_tree_volume({"topology.ebs.csi.aws.com/zone": "eu-west-1b"}),
+    ),
+    "with_unreachable_volume/driver": (
+        in_tree_volume({}),
+        in_tree_volume({"topology.ebs.csi.aws.com/zone": "eu-west-1b"}),
+    ),
     "shared_fault": (
         ask("explain", [web()], nodes=map(p.unready_node, ["a1", "b1"])),
         ask("explain", [web(1, HUGE)], nodes=[A1, p.unready_node("b1")]),
@@ -288,11 +292,12 @@ CASES = {
         "batch",
     ),
 }
-"""By function: a case with its fault, and then its twins."""
+"""By function, with any variant after a slash: a case with its fault, and then its twins."""
 
 
 def claims_of(name, case, monkeypatch):
     """Run a case, and return for each call of a registered function whether it has claimed the headline."""
+    name = name.partition("/")[0]
     table = TABLE_BY_FUNCTION[name]
     functions = getattr(registry, table)
     function = next(entry for entry in functions if entry.__name__ == name)
@@ -300,11 +305,12 @@ def claims_of(name, case, monkeypatch):
 
     def spy(subject, *others):
         result = function(subject, *others)
-        if table == "REMARKERS":
+        if table.endswith("REMARKERS"):
             result = list(result)
             claims.append(any(remark.reason and remark.code in HEADLINE_CODES for remark in result))
-        elif table == "REFINERS":
-            claims.append(result.text() != subject.text())
+        elif table == "EXPLAINERS":
+            result = list(result)
+            claims.append(cause_from_offers(subject.symptom, result).text() != subject.symptom.text())
         elif table == "ORIGIN_REFINERS":
             claims.append(result.clause != subject.clause)
         elif table == "DETECTORS":
@@ -323,7 +329,9 @@ def claims_of(name, case, monkeypatch):
 
 
 def test_every_detector_has_a_twin():
-    assert {name for name, (_, *twins) in CASES.items() if twins} == TABLE_BY_FUNCTION.keys() - WITHOUT_CLAIM
+    with_twins = {name.partition("/")[0] for name, (_, *twins) in CASES.items() if twins}
+
+    assert with_twins == TABLE_BY_FUNCTION.keys() - WITHOUT_CLAIM
 
 
 @pytest.mark.slow(keep=3)

@@ -11,12 +11,13 @@ sentences, "it" is the blocked pod. A function that has nothing useful to say re
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from msgspec import convert
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import found_label, kubectl_command, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
@@ -54,38 +55,26 @@ _VAGUE_CODES: Final = (
 """The reasons that name neither side."""
 
 
-def with_compared_values(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return a filter's rejection with a headline that words its first mismatch, or unchanged if that adds nothing."""
+def compared_values(facts: PodFacts, remarks: Sequence[Remark]) -> Iterator[Remark]:
+    """Offer a headline that words the symptom's first mismatch, if that says more than the filter does."""
+    cause = facts.symptom
     if not (isinstance(cause, FilterRejection) and cause.mismatches and cause.is_comparison):
-        return cause
+        return
     mismatch = cause.mismatches[0]
-    has_changed = mismatch.has is not None and bool(mismatch.has.source)
-    blames_rollout_strategy = cause.lead is not None and cause.lead.code == "Strategy"
-    is_about_pool = _holder_kind(mismatch) == "NodePool"
-    # Another remark's headline gives way only to a proven change, or to a pool that should have added a surge node.
-    has_headline = any(remark.reason for remark in cause.remarks)
-    outranks_headline = has_changed or (is_about_pool and blames_rollout_strategy)
-    if (has_headline and not outranks_headline) or not _says_more(mismatch, cause):
-        return cause
-
+    if not _says_more(mismatch, cause):
+        return
     wording = _MismatchWording(mismatch, facts)
-    if has_changed and blames_rollout_strategy:
-        headline = wording.reservation_text()
-        if headline:
-            return cause.with_remarks(Remark("Comparison", "", reason=headline))
     headline = wording.text()
-    if not headline:
-        return cause
-    filter_cause = cause.main.cause
-    hint = wording.device_hint() if filter_cause.code == CauseCode.DEVICES else ""
-    remark = Remark(
-        "Comparison",
-        "",
-        hint,
-        commands=_device_commands(mismatch) if hint else (),
-        reason=headline,
-    )
-    return cause.with_remarks(remark)
+    code = "PoolComparison" if _holder_kind(mismatch) == "NodePool" else "Comparison"
+    if mismatch.has and mismatch.has.source:
+        code = "ChangedValue"
+        # The filter's words show a shrunken node, but those about a rollout strategy would hide it.
+        if any(remark.code == "Strategy" and remark.reason for remark in remarks):
+            headline = wording.reservation_text() or headline
+    if headline:
+        hint = wording.device_hint() if cause.main.cause.code == CauseCode.DEVICES else ""
+        commands = _device_commands(mismatch) if hint else ()
+        yield Remark(code, "", hint, commands=commands, reason=headline, is_aside=True)
 
 
 def _device_commands(mismatch: Mismatch) -> tuple[str, ...]:

@@ -45,14 +45,14 @@ def lasting_workloads(objects: ObjectStore) -> Iterator[Deployment | StatefulSet
     yield from objects.all(DaemonSet).values()
 
 
-def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with a headline that names the workloads for which the pod's affinity waits, if there are any.
+def awaited_pods(facts: PodFacts) -> Iterator[BlockCause]:
+    """Offer a cause that names the workloads for which the pod's affinity waits, if there are any.
 
     Fixes that weaken the affinity are then normally ruled out, because they would hide the other workload's fault.
     """
     affinity = next((reason for reason in facts.reasons if reason.cause.code == CauseCode.POD_AFFINITY), None)
-    if affinity is None or cause.names_fault:
-        return cause
+    if affinity is None:
+        return
     has_bound_match, pending_matches = _matching_pods(facts)
     main_code = facts.main.cause.code
     if has_bound_match and main_code in _ONE_PER_DOMAIN and only_rejected_by(affinity, facts.reasons):
@@ -61,10 +61,10 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     elif not has_bound_match and main_code == CauseCode.POD_AFFINITY:
         awaited = pending_matches | _matching_templates(facts)
     else:
-        return cause
+        return
     awaited.pop(facts.workload, None)
     if not awaited:
-        return cause
+        return
     wanting_pods = [key for key in awaited if not is_scaled_to_zero(facts.ownership.workload(key))]
     workloads = tuple(wanting_pods or awaited)
     names = titles(workloads)
@@ -84,9 +84,8 @@ def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
     )
     # Only a weaker rule breaks a cycle, or does without a workload that is retired.
     may_weaken = not wanting_pods or any(map(_has_pod_affinity, awaited.values()))
-    rules_out = cause.rules_out if may_weaken else cause.rules_out | _WEAKER_AFFINITY
-    cause = replace(cause, names_fault=True, after_hint="", rules_out=rules_out)
-    return cause.with_remarks(remark)
+    rules_out = facts.symptom.rules_out if may_weaken else facts.symptom.rules_out | _WEAKER_AFFINITY
+    yield replace(facts.symptom, names_fault=True, after_hint="", rules_out=rules_out).with_remarks(remark)
 
 
 def _first_replica(key: WorkloadKey) -> CandidateStep:

@@ -1,7 +1,7 @@
 """Explain why a DaemonSet pod does not fit on its node. No other node can take the pod, so new nodes do not help.
 
 For example, a log agent needs 200m cpu on a node that has 50m free. The advice is to free 150m on that node. The
-diagnosis starts from one pod, and the `with_other_*` functions add the other nodes that have the same problem.
+diagnosis starts from one pod, and then adds the other nodes that have the same problem.
 """
 
 from __future__ import annotations
@@ -148,15 +148,16 @@ def low_priority(attempt: FailedAttempt) -> Iterator[Remark]:
         yield Remark("LowPriority", "", reason=reason)
 
 
-def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` extended to all nodes on which a pending pod of the DaemonSet lacks the same resource."""
+def shortage_on_all_nodes(facts: PodFacts) -> DaemonSetRejection | None:
+    """Return the symptom for all nodes, if the DaemonSet's other pending pods lack the same resource on theirs."""
+    cause = facts.symptom
     if not isinstance(cause, DaemonSetRejection) or cause.code != CauseCode.INSUFFICIENT_RESOURCE:
-        return cause
+        return None
     cluster = facts.session.cluster
     main = cause.main
     column = cluster.resources.column(main.cause.key)
     if main.too_large or column is None:
-        return cause
+        return None
     pending_pods = (pod for pod in facts.loaded.descendant_pods(facts.workload) if not pod.spec.node_name)
     waiting_nodes = {pinned_node(pod) for pod in pending_pods} - facts.sibling_nodes
     free = cluster.nodes.allocatable[:, column] - cluster.usage.requested[:, column]
@@ -166,23 +167,24 @@ def with_other_short_nodes(cause: BlockCause, facts: PodFacts) -> BlockCause:
         if row is not None and cluster.present.mask[row] and free[row] < (main.needs or 0):
             free_by_node[name] = int(free[row])
     if len(free_by_node) <= len(cause.nodes.names):
-        return cause
+        return None
     names = list(free_by_node)
     shortage = replace(main, closest_free=max(free_by_node.values()))
     return replace(cause, narrowing=cause.narrowing._replace(nodes=names, obstacles=[PodObstacle(shortage, names)]))
 
 
-def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with a headline that names every node where the host port is taken, and the port's holders.
+def port_conflicts(facts: PodFacts) -> Iterator[Remark]:
+    """Offer a headline that names every node where the host port is taken, and the port's holders.
 
     Nodes that the DaemonSet does not select, or where the DaemonSet already has a pod, are left out.
     """
+    cause = facts.symptom
     if not isinstance(cause, DaemonSetRejection) or cause.code != CauseCode.HOST_PORT:
-        return cause
+        return
     cluster = facts.session.cluster
     daemon_set = cluster.objects.find(DaemonSet, cause.daemon_set.name, facts.pod.namespace)
     if daemon_set is None:
-        return cause
+        return
     spec = daemon_pod_spec(daemon_set)
     taken_port = cause.main.cause.key
     holders = []
@@ -191,9 +193,10 @@ def with_other_port_conflicts(cause: BlockCause, facts: PodFacts) -> BlockCause:
             holders += [record for record in equivalent_pods if should_run_on(spec, facts.node_of(record))]
     holders = [record for record in holders if facts.node_of(record).name not in facts.sibling_nodes]
     if not holders:
-        return cause
+        return
     nodes = NamedNodes(sorted({facts.node_of(record).name for record in holders}))
     reason = f"its host port {taken_port} is taken by {titles(sorted(pods_by_owner(holders, cluster)))} on {nodes}"
     # Merging the causes of several pods drops the origin, so the origin's hint and facts are copied into remarks.
     hint = cause.origin.hint
-    return cause.with_remarks(Remark("PortHolder", "", hint, reason=reason), *cause.origin.remarks)
+    yield Remark("PortHolder", "", hint, reason=reason)
+    yield from cause.origin.remarks

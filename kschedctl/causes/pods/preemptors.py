@@ -72,6 +72,10 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
         )
         yield Remark("PreemptorConflict", self.preemption.conflict, is_aside=is_obvious)
 
+    def as_evidence(self) -> Sequence[Remark]:
+        """Return the preemption without its hint, so that a cause such as a pool at its limit keeps its advice."""
+        return [replace(self.preemption, hint="")]
+
     def summary(self) -> str:
         """See `BlockCause.summary`."""
         return f"preempted by {titles(self.preemption.preemptors)}"
@@ -86,47 +90,59 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""
-        return iter(dict.fromkeys([*self.preemption.settings, *replace(self.symptom, remarks=()).settings()]))
+        return iter(
+            dict.fromkeys([*self.preemption.settings, *replace(self.symptom, remarks=(), mismatches=()).settings()])
+        )
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
         return self.symptom.candidates()
 
 
-def with_recorded_preemptor(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with the preemptor that the workload's Events name, if the pod is pending in the real cluster."""
+def past_preemption(facts: PodFacts) -> Iterator[Preempted]:
+    """Offer the preemptor that the cluster has recorded, or else the one in the simulation."""
+    symptom = facts.symptom
+    if preemption := _recorded_preemption(facts) or _proved_preemption(facts, facts.preemptors, facts.pending_pods):
+        keeps_hint = any(remark.hint for remark in symptom.remarks)
+        yield Preempted(
+            code=symptom.code,
+            fix_order=symptom.fix_order if keeps_hint else FixOrder.TESTED_THEN_HINT,
+            rules_out=symptom.rules_out,
+            remarks=symptom.remarks,
+            preemption=preemption,
+            symptom=symptom,
+        )
+
+
+def _recorded_preemption(facts: PodFacts) -> PreemptorsInTheWay | None:
+    """Return the preemptors that the workload's Events name, if the pod is pending in the real cluster."""
     if facts.is_extra_replica:
-        return cause
+        return None
     session = facts.session
     preemptions = RecordedPreemptions.of(session.autoscaling.loaded)
     if not (events := preemptions.events(facts.workload)):
-        return cause
+        return None
     pods = preemptions.records.store.descendant_pods(facts.workload)
     pending_names = [pod.name for pod in pods if not (pod.spec.node_name or pod.is_terminal or pod.is_terminating)]
     if facts.pod.name not in pending_names:
-        return cause
+        return None
     siblings = (session.find(facts.pod.namespace, name) for name in pending_names if name != facts.pod.name)
     pending = [facts.pod, *(other for other in siblings if other and session.cluster.pods.node[other.id] < 0)]
     preemptors = filter(None, map(preemptions.preemptor, events))
-    return with_preemptor(cause, facts, preemptors, pending, is_recorded=True)
+    return _proved_preemption(facts, preemptors, pending, is_recorded=True)
 
 
-def with_preemptor(
-    cause: BlockCause,
-    facts: PodFacts,
-    preemptors: Iterable[WorkloadKey],
-    pending: Sequence[PodRecord],
-    *,
-    is_recorded: bool = False,
-) -> BlockCause:
-    """Return a cause that blames the preemptors without which all `pending` pods fit, or else `cause` unchanged.
+def _proved_preemption(
+    facts: PodFacts, preemptors: Iterable[WorkloadKey], pending: Sequence[PodRecord], *, is_recorded: bool = False
+) -> PreemptorsInTheWay | None:
+    """Return the preemptors without which all `pending` pods fit, if there are any.
 
     `preemptors` lists the latest first. The first few are tried alone, and then all together. `is_recorded` means that
     the preemption happened in the real cluster, and not in a simulation.
     """
-    if isinstance(cause, Preempted) or any(isinstance(remark, PreemptorsInTheWay) for remark in cause.remarks):
-        return cause
     other_workloads = [workload for workload in dict.fromkeys(preemptors) if workload != facts.workload]
+    if not other_workloads:
+        return None
     pods_by_preemptor = _outranking_pods(facts, other_workloads)
     trials = [{preemptor: pods} for preemptor, pods in pods_by_preemptor.items()][:_MAX_SINGLE_TRIALS]
     if len(pods_by_preemptor) > 1:
@@ -134,27 +150,8 @@ def with_preemptor(
     for trial in trials:
         removed_pods = [pod for pods in trial.values() for pod in pods]
         if node := _node_if_all_fit_without(facts, removed_pods, pending):
-            return _with_preemption(cause, _describe_preemption(facts, trial, node, is_recorded=is_recorded))
-    return cause
-
-
-def _with_preemption(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
-    """Return a `Preempted` cause that has `cause` as its symptom.
-
-    A cause that names a fault, such as a pool at its limit, keeps its advice. It only gains the preemption as
-    a remark.
-    """
-    if cause.names_fault:
-        return cause.with_remarks(replace(preemption, hint=""))
-    keeps_hint = any(remark.hint for remark in cause.remarks)
-    return Preempted(
-        code=cause.code,
-        fix_order=cause.fix_order if keeps_hint else FixOrder.TESTED_THEN_HINT,
-        rules_out=cause.rules_out,
-        remarks=cause.remarks,
-        preemption=preemption,
-        symptom=cause,
-    )
+            return _describe_preemption(facts, trial, node, is_recorded=is_recorded)
+    return None
 
 
 def _outranking_pods(facts: PodFacts, preemptors: Sequence[WorkloadKey]) -> dict[WorkloadKey, list[PodRecord]]:

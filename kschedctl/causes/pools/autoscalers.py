@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.results import AutoscalerOutage, UnusableNode, pool_title
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.headline import Offer
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.kinds import FixKind
@@ -95,21 +96,18 @@ class AutoscalerDown(Remark, frozen=True, kw_only=True):
     deployment: NamedObject | None
 
 
-def with_outage(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with the advice to repair the autoscaler, if a broken one could otherwise add a node.
+def autoscaler_outage(facts: PodFacts) -> Iterator[Offer]:
+    """Offer the advice to repair the autoscaler, if a broken one could otherwise add a node.
 
-    That advice precedes all tested fixes, because a node that is added by hand helps only once. A cause that
-    already names a fault is returned unchanged.
+    That advice precedes all tested fixes, because a node that is added by hand helps only once.
     """
-    if cause.names_fault:
-        return cause
     for reason in facts.pool_reasons:
         # The autoscaler's own pending pod is the reason for the outage, and not a result of it.
         if reason.outage is None or reason.outage.deployment == named(facts.workload):
             continue
-        remark = _outage_remark(reason.autoscaler, reason.outage)
-        return replace(cause, fix_order=FixOrder.HINT_THEN_TESTED, after_hint="").with_remarks(remark)
-    return cause
+        yield _outage_remark(reason.autoscaler, reason.outage)
+        yield replace(facts.symptom, fix_order=FixOrder.HINT_THEN_TESTED, after_hint="")
+        return
 
 
 def _outage_remark(autoscaler: str, outage: AutoscalerOutage) -> AutoscalerDown:

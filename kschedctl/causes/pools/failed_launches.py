@@ -2,9 +2,6 @@
 
 For example, a NodePool suits the pod and is below its limits, but an Event shows that the cloud has no capacity for
 the instance type. A simulation cannot predict that, so this module reads the recorded Events and statuses (`Record`).
-
-Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A cause that
-already names a fault is never replaced.
 """
 
 from __future__ import annotations
@@ -16,6 +13,7 @@ from typing import Final
 from kschedctl.autoscaling.results import AutoscalerName, DeadZoneLaunch, NoScaleUpCode, pool_title
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.headline import Offer
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.steps.candidate import CandidateStep
@@ -126,22 +124,25 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
         return [kubectl_command("get", "events", "-A", f"--field-selector={selector}")]
 
 
-def with_backoff(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return a cause that blames a node group which Cluster Autoscaler has paused after a failed scale-up.
+def group_backoff(facts: PodFacts) -> Iterator[Offer]:
+    """Offer a cause that blames a node group which Cluster Autoscaler has paused after a failed scale-up.
 
     The group is blamed only if its template shows that it suits the pod, and no pool has a limit that the user could
-    raise instead. Otherwise, `cause` only gains a remark with the group's error, if the error is known.
+    raise instead. Otherwise, the group's error is only a remark.
     """
     paused_groups = [(reason.pool, reason.backoff) for reason in facts.pool_reasons if reason.backoff]
-    if cause.names_fault or not paused_groups:
-        return cause
+    if not paused_groups:
+        return
     group, backoff = max(paused_groups, key=lambda pair: pair[1].has_template)
     pod_event_messages = (record.message for record in facts.records if record.reason == "FailedScaleUp")
     group_warning = group_failure(loaded_records(facts.session.autoscaling.loaded), group)
     error = backoff.error or next(pod_event_messages, group_warning.message if group_warning else "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
-        return GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=cause)
-    return cause.with_remarks(_failed_scale_up(f"node group {group}", error)) if error else cause
+        yield GroupInBackoff(
+            owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=facts.symptom
+        )
+    elif error:
+        yield _failed_scale_up(f"node group {group}", error)
 
 
 def _failed_scale_up(group_title: str, error: str) -> Remark:
@@ -193,15 +194,15 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
         )
 
 
-def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return a cause that blames a recorded launch failure in a pool that is meant for the pod, or else `cause`.
+def failed_launch(facts: PodFacts) -> Iterator[PoolLaunchFails]:
+    """Offer a cause for each recorded launch failure in a pool that is meant for the pod.
 
     A failure counts only if the pool's settings do not explain why no node comes.
     """
-    if cause.names_fault or not facts.session.has_autoscaler:
-        return cause
+    if not facts.session.has_autoscaler:
+        return
     if any(REFUSED_BEFORE_LAUNCH.targets(record.message) for record in facts.records):
-        return cause
+        return
     records = loaded_records(facts.session.autoscaling.loaded)
     failure_by_node_pool = {
         name: record for name, record in node_pool_failures(records).items() if _has_unchanged_template(name, facts)
@@ -216,14 +217,13 @@ def with_failed_launch(cause: BlockCause, facts: PodFacts) -> BlockCause:
     for name in suspected_pools:
         if failure := failure_by_node_pool.get(name) or group_failure(records, name):
             is_node_pool = name in failure_by_node_pool
-            return PoolLaunchFails(
+            yield PoolLaunchFails(
                 owner=NamedObject(kind="NodePool" if is_node_pool else "NodeGroup", name=name),
                 autoscaler=AutoscalerName.KARPENTER if is_node_pool else AutoscalerName.CLUSTER_AUTOSCALER,
                 pool_name=name,
                 failure=failure,
-                symptom=cause,
+                symptom=facts.symptom,
             )
-    return cause
 
 
 def _has_unchanged_template(pool_name: str, facts: PodFacts) -> bool:

@@ -3,9 +3,6 @@
 For example, the existing nodes lack cpu, and the pod's NodePool has reached `limits.cpu`. The limit is the cause, and
 the shortage is only its symptom. Each pool's refusal is a `NoScaleUpReason`. `OwnPools` sorts the refusals by whether
 the pool is meant for the pod (`own`), is one change away from that (`near`), or cannot be evaluated (`unknown`).
-
-Each `with_*` function takes the cause found so far, and returns a better cause or the same one. A cause that
-already names a fault is never replaced.
 """
 
 from __future__ import annotations
@@ -21,6 +18,7 @@ from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.causes.comparisons.pools import node_pool
 from kschedctl.causes.facts import PodFacts, is_movable
+from kschedctl.causes.headline import Offer, cause_from_offers
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.naming import listed
 from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
@@ -142,24 +140,23 @@ def _refusal_text(reason: NoScaleUpReason) -> str:
 def with_pool_reasons(cause: BlockCause, pod: Pod, reasons: Sequence[NoScaleUpReason]) -> BlockCause:
     """Return `cause` with the pool that does not grow, using only the pod and the pools' `reasons`.
 
-    Callers use this in place of `with_scale_up` when the simulated cluster no longer exists, as after a trial run.
+    Callers use this in place of `diagnose` when the simulated cluster no longer exists, as after a trial run.
     """
-    if not reasons:
+    if cause.names_fault or not reasons:
         return cause
     find = Store(()).find
-    return _with_own_pool(cause, own_pools(node_demands(pod, find), reasons, (), find))
+    offer = _own_pool_offer(cause, own_pools(node_demands(pod, find), reasons, (), find))
+    return cause_from_offers(cause, [offer] if offer else [])
 
 
-def _with_own_pool(cause: BlockCause, pools: OwnPools) -> BlockCause:
+def _own_pool_offer(cause: BlockCause, pools: OwnPools) -> PoolDoesNotGrow | Remark | None:
     """Return a cause that blames the pod's pool, if a known change would let the pool grow.
 
-    A refusal without a known remedy is only added to `cause` as a remark, so that the advice of `cause` remains.
+    A refusal without a known remedy is only a remark, so that the advice for the symptom remains.
     """
-    if cause.names_fault:
-        return cause
     reason = next(_informative_refusals(cause, pools), None)
     if reason is None:
-        return _with_unknown_pools(cause, pools)
+        return _unknown_pools_advice(cause, pools)
     is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
     pool_cause = PoolDoesNotGrow(
         owner=NamedObject(kind="NodePool", name=reason.pool) if is_karpenter and reason.pool else None,
@@ -171,8 +168,8 @@ def _with_own_pool(cause: BlockCause, pools: OwnPools) -> BlockCause:
         return pool_cause
     belongs_in_headline = reason.pool and cause.code in (*SHORTAGES, *_SELECTOR_CODES) and not _has_faulty_nodes(cause)
     if belongs_in_headline:
-        return cause.with_remarks(Remark("NoScaleUp", "", reason=_refusal_text(reason)))
-    return cause.with_remarks(Remark("NoScaleUp", _refusal_text(reason)))
+        return Remark("NoScaleUp", "", reason=_refusal_text(reason))
+    return Remark("NoScaleUp", _refusal_text(reason))
 
 
 def _node_pool_field(reason: NoScaleUpReason) -> str:
@@ -197,15 +194,15 @@ def _has_faulty_nodes(symptom: BlockCause) -> bool:
     return isinstance(symptom, FilterRejection) and any(remark.code == NODES_DOWN for remark in symptom.surroundings)
 
 
-def _with_unknown_pools(cause: BlockCause, pools: OwnPools) -> BlockCause:
-    """Return `cause` with the advice to check a pool first, if a failing selector may be meant for that pool.
+def _unknown_pools_advice(cause: BlockCause, pools: OwnPools) -> Remark | None:
+    """Return the advice to check a pool first, if a failing selector may be meant for that pool.
 
     A selector that matches no node can be right for an empty pool whose future nodes the input does not describe.
     """
     reasons = [reason for reason in (*pools.own, *pools.unknown) if reason.code == NoScaleUpCode.UNKNOWN]
     pool_names = [reason.pool for reason in reasons if reason.pool]
     if cause.code not in _SELECTOR_CODES or not pool_names:
-        return cause
+        return None
     hint = (
         f"If the pod is meant for NodePool {format_names(pool_names, 2)}, "
         "check that its requirements allow an instance type that fits the pod"
@@ -215,26 +212,25 @@ def _with_unknown_pools(cause: BlockCause, pools: OwnPools) -> BlockCause:
             f"If the pod is meant for node group {format_names(groups, 2)}, check that the group's cloud tags or "
             "template declare every label and resource that the pod needs"
         )
-    return cause.with_remarks(Remark("UnknownPool", "", f"{hint}. Otherwise, {lower_first(cause.hint())}"))
+    return Remark("UnknownPool", "", f"{hint}. Otherwise, {lower_first(cause.hint())}")
 
 
-def _with_larger_types(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with the fact that Karpenter may launch a larger node than any that the input shows.
+def _larger_types(facts: PodFacts) -> Iterator[Remark]:
+    """Yield the fact that Karpenter may launch a larger node than any that the input shows.
 
     That is no news for a pod of the cluster, which the real Karpenter has already had the chance to help.
     """
     pools = [reason.pool for reason in facts.pools.own if reason.lacks_types]
-    if cause.names_fault or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
-        return cause
+    if facts.symptom.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
+        return
     if _fits_emptied_node(facts) or facts.loaded.find(Pod, facts.pod.name, facts.pod.namespace):
-        return cause
-    remark = Remark(
+        return
+    yield Remark(
         "UnknownTypes",
         f"Karpenter may launch a larger node in NodePool {pools[0]}, "
         "but the input shows only the instance types that are in use",
         "Pass your cloud's list of instance types with --instance-types, together with --autoscale",
     )
-    return cause.with_remarks(remark)
 
 
 class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
@@ -285,7 +281,7 @@ def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSm
     Return None if the request exceeds the allocatable amount of the existing nodes, because `cause` says so already.
     """
     refusals = [reason for reason in facts.pools.own if reason.shortages and all(free for _, free in reason.shortages)]
-    if cause.names_fault or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not refusals:
+    if cause.code != CauseCode.INSUFFICIENT_RESOURCE or not refusals:
         return None
     reason = min(refusals, key=lambda reason: len(reason.shortages))
     if (facts.main.too_large and facts.main.cause.key in dict(reason.shortages)) or _fits_emptied_node(facts):
@@ -387,52 +383,48 @@ class GroupHasOtherLabel(PoolDoesNotGrow, frozen=True, kw_only=True):
         )
 
 
-def _with_group_label(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return the more precise `GroupHasOtherLabel` if the nodeSelector contradicts a label of the blamed group."""
-    if type(cause) is not PoolDoesNotGrow:
-        return cause
+def _other_group_label(cause: PoolDoesNotGrow, facts: PodFacts) -> GroupHasOtherLabel | None:
+    """Return a more precise cause if the nodeSelector contradicts a label of the blamed group."""
     group_labels = dict(cause.reason.template_labels)
     for key, value in (facts.written_spec.node_selector or {}).items():
         if group_labels.get(key, value) != value:
             return GroupHasOtherLabel(**asdict(cause), label=key, selected=value, offered=group_labels[key])
-    return cause
+    return None
 
 
-def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with why no node comes: first from the simulated autoscalers, then from the pod's Events."""
-    cause = _with_own_pool(cause, facts.pools)
-    cause = _with_group_label(cause, facts)
-    cause = _too_small_for_new_nodes(cause, facts) or _with_larger_types(cause, facts)
-    if type(cause) is PoolDoesNotGrow:
-        cause = replace(cause, node_pool=node_pool(facts, cause.reason))
-    return _with_recorded_refusal(cause, facts)
+def no_scale_up(facts: PodFacts) -> Iterator[Offer]:
+    """Offer why no node comes: first from the simulated autoscalers, then from the pod's Events."""
+    offer = _own_pool_offer(facts.symptom, facts.pools)
+    if isinstance(offer, PoolDoesNotGrow):
+        yield _other_group_label(offer, facts) or replace(offer, node_pool=node_pool(facts, offer.reason))
+        return
+    yield from filter(None, [_too_small_for_new_nodes(facts.symptom, facts), offer])
+    yield from _larger_types(facts)
+    if not (offer and offer.reason):  # The Event would only repeat a known refusal.
+        yield from _recorded_refusal(facts)
 
 
-def _with_recorded_refusal(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Return `cause` with Cluster Autoscaler's NotTriggerScaleUp Event, if the pod has one.
+def _recorded_refusal(facts: PodFacts) -> Iterator[Offer]:
+    """Offer Cluster Autoscaler's NotTriggerScaleUp Event, if the pod has one.
 
-    If the pod may be meant for an empty node group, the Event becomes the cause. The autoscaler probably does not know
-    which labels and resources that group's nodes would have.
+    If the pod may be meant for an empty node group, the Event is a cause. The autoscaler probably does not know which
+    labels and resources that group's nodes would have.
     """
     event = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
-    if cause.names_fault or event is None:
-        return cause
+    if event is None:
+        return
     declined = "Cluster Autoscaler declined to add a node"
-    headline_has_refusal = any(remark.code == "NoScaleUp" and remark.reason for remark in cause.remarks)
-    if headline_has_refusal:
-        return cause
-
     quote = f"Cluster Autoscaler reports {event.text}" if event.message else ""
     if NO_GROUP_CONSIDERED.targets(event.message):
         quote = "Cluster Autoscaler considered no node group for the pod"
     groups = [reason.pool for reason in facts.pools.unknown]
     if not groups:
-        return cause.with_remarks(Remark("ScaleUpDeclined", quote or declined))
+        yield Remark("ScaleUpDeclined", quote or declined)
+        return
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those, or for an EKS managed "
         "group through the permission eks:DescribeNodegroup"
     )
-    remark = Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
-    cause = replace(cause, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
-    return cause.with_remarks(remark)
+    yield Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
+    yield replace(facts.symptom, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")

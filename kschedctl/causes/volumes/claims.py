@@ -234,10 +234,13 @@ def _claims_bound_at(location: str, spec: PodSpec, namespace: str, objects: Obje
             yield name
 
 
-def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
-    """Add recovery advice to the origin of a bound PV, if the PV's node is gone or its zone has no usable node."""
+def with_unreachable_volume(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Say why no node reaches a bound PV: the nodes lack its driver, its node is gone, or its zone has no node."""
     if not origin.bound_claim:
         return origin
+    rejected = [attempt.node(name) for name in attempt.nodes]
+    if plugin := plugin_without_driver(attempt.main.cause, attempt.cluster.objects, rejected):
+        return _with_missing_driver(origin, plugin, attempt)
     required = bound_volume_affinity(attempt.main.cause, attempt.cluster.objects)
     if origin.is_on_one_host:
         return _with_lost_node(origin, _allowed_label_values(required, HOSTNAME)[0], attempt)
@@ -271,13 +274,8 @@ def plugin_without_driver(cause: Cause, objects: ObjectStore, nodes: Sequence[No
     return plugin if lacks_driver else None
 
 
-def with_migrated_volume(origin: Origin, attempt: FailedAttempt) -> Origin:
+def _with_missing_driver(origin: Origin, plugin: InTreePlugin, attempt: FailedAttempt) -> Origin:
     """Blame the missing CSI driver of an in-tree PV, whose zone the scheduler looks up in that driver's node label."""
-    if not origin.bound_claim:
-        return origin
-    plugin = plugin_without_driver(attempt.main.cause, attempt.cluster.objects, list(map(attempt.node, attempt.nodes)))
-    if plugin is None:
-        return origin
     text = f"CSI migration makes its in-tree PV ask for that driver's node label {plugin.topology_key}"
     return replace(
         origin,

@@ -6,7 +6,9 @@ add storage or restart the provisioner, and never to edit the number.
 
 from __future__ import annotations
 
-from kschedctl.causes.base import BlockCause, Remark
+from collections.abc import Iterator
+
+from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.rejection import FilterRejection
@@ -15,20 +17,21 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name, requested_storage
 
 
-def with_capacity_advice(cause: BlockCause, facts: PodFacts, node: str) -> BlockCause:
-    """Add a hint to a cause about storage capacity. Return any other cause unchanged.
+def capacity_advice(facts: PodFacts, node: str) -> Iterator[Remark]:
+    """Yield a hint if the symptom is about storage capacity.
 
     `node` is the node that comes closest to fitting the pod. The hint depends on which field of a CSIStorageCapacity
     fails there: the class, the topology or the size. Without such an object, the hint is to have one published.
     """
+    cause = facts.symptom
     if not isinstance(cause, FilterRejection) or cause.code != CauseCode.STORAGE_CAPACITY or not cause.mismatches:
-        return cause
+        return
     objects = facts.session.cluster.objects
     rejections = (reason.cause for reason in facts.reasons if reason.cause.code == cause.code)
     claims = (objects.find(PersistentVolumeClaim, rejection.name, rejection.namespace) for rejection in rejections)
     claim = next(claims, None)
     if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
-        return cause
+        return
     driver = f"CSI driver {storage_class.provisioner}"
     restart = f"Restart the provisioner of {driver}, so that it publishes"
     hint = f"{restart} the capacity of StorageClass {storage_class.name}. It needs the flag --enable-capacity"
@@ -56,4 +59,4 @@ def with_capacity_advice(cause: BlockCause, facts: PodFacts, node: str) -> Block
                 f"Free or add storage until {driver} can create a volume of {requested_storage(claim)} for node "
                 f"{node}. If it already can, restart its provisioner to refresh {name}"
             )
-    return cause.with_remarks(Remark("PublishedCapacity", "", hint, commands=(command,)))
+    yield Remark("PublishedCapacity", "", hint, commands=(command,))

@@ -101,16 +101,16 @@ def refused_claim(facts: PodFacts) -> ProvisionerRefuses | None:
     return provisioner_refusal(claim, facts.session.cluster.objects) if claim else None
 
 
-def with_classless_volume(cause: BlockCause, facts: PodFacts) -> BlockCause:
-    """Add a remark to a cause if a free PV would bind the pod's PVC, except that only the PVC has a StorageClass."""
-    claim = None if isinstance(cause, ProvisionerRefuses) else _unmatched_claim(facts)
+def classless_volume(facts: PodFacts) -> Iterator[Remark]:
+    """Yield a remark if a free PV would bind the pod's PVC, except that only the PVC has a StorageClass."""
+    claim = None if refused_claim(facts) else _unmatched_claim(facts)
     if claim is None or not claim_class_name(claim):
-        return cause
+        return
     for volume in _free_volumes(claim, facts.session.cluster.objects):
         if not volume_class_name(volume) and not any(unfit_fields(volume, claim)):
             text = f"the unbound PV {volume.name} would match if it had storageClassName: {claim_class_name(claim)}"
-            return cause.with_remarks(Remark("UnmatchedVolume", text))
-    return cause
+            yield Remark("UnmatchedVolume", text)
+            return
 
 
 def _unmatched_claim(facts: PodFacts) -> PersistentVolumeClaim | None:
