@@ -162,9 +162,10 @@ def explain_request(
         observer=observer,
     )
     pod = evaluation_request.pod
-    # A question about particular nodes is about where the pod could go.
-    if detail_nodes is None and isinstance(pod, PodRecord) and (pod.pod.node_name or pod.pod.is_terminating):
-        return _explain_bound_pod(evaluation_request, pod, evaluate, search_limits)
+    if isinstance(pod, PodRecord) and (pod.pod.node_name or pod.pod.is_terminating):
+        return _explain_bound_pod(
+            evaluation_request, pod, evaluate, search_limits, names_nodes=detail_nodes is not None
+        )
     return evaluate(search_limits)
 
 
@@ -173,6 +174,8 @@ def _explain_bound_pod(
     record: PodRecord,
     evaluate: Callable[[SearchLimits | None], Explanation],
     search_limits: SearchLimits | None,
+    *,
+    names_nodes: bool,
 ) -> Explanation:
     """Report the state of a bound or terminating pod, and then where it would go if it were recreated."""
     from kschedctl.operations.bound_pods import StartFixes, explain_bound  # a new pod needs none of these
@@ -180,12 +183,12 @@ def _explain_bound_pod(
     from kschedctl.whatif.stuck_bound_pods import named_pod_shortfall
 
     cluster = request.cluster
-    if is_not_started(record.pod):
+    if is_not_started(record.pod) and not names_nodes:
         return explain_bound(cluster, [record])[0]
     if (pod := cluster.records.store.find(Pod, record.name, record.namespace)) is None:
         return evaluate(search_limits)
     shortfall = named_pod_shortfall(cluster.records, cluster.session, pod)
-    if is_static_pod(pod) and not pod.is_terminating:
+    if is_static_pod(pod) and not (pod.is_terminating or names_nodes):
         header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
         summary = request.pod_summary(priority=record.priority, running_on=pod.spec.node_name)
         report = replace(unevaluated_explanation("Scheduled", header, summary), selected_node=pod.spec.node_name)

@@ -54,6 +54,15 @@ def test_named_pod_has_its_own_state(owner, fields, state, verdict):
     assert (report["state"]["name"], report["verdict"], bool(report["blocked"])) == (state, verdict, verdict == "no")
 
 
+@pytest.mark.parametrize("option", ["--node a2", "--versus a1,a2"])
+@pytest.mark.parametrize("fields", [{}, CRASHING, {"waiting": "ImagePullBackOff"}, {"on": "b1"}])
+def test_node_details_keep_the_verdict(option, fields):
+    objects = [s.node("a2"), down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, **fields)]
+    result = explain(f"one {option}", *objects)
+    assert (result.exit_code, result.report["verdict"]) == ((1, "no") if fields else (0, "yes"))
+    assert result.report["stories"]
+
+
 @OWNERS
 def test_healthy_pod_passes_beside_a_crashing_one(owner):
     pods = [s.pod("one", owner), s.pod("two", owner, on="a2", **CRASHING)]
