@@ -41,7 +41,7 @@ def eviction_wording(eviction: PastEviction) -> Wording:
     evidence = [_place_and_time(eviction)]
     advice = ""
     shortage = _LOW_RESOURCE.search(eviction.message)
-    if shortage and (usage := max(_USAGE.finditer(eviction.message), key=_excess, default=None)):
+    if shortage and (usage := _largest_excess(eviction.message)):
         request = "no request" if usage["request"] == "0" else f"a request of {usage['request']}"
         evidence.append(f"Container {usage['container']} was using {usage['usage']}, with {request}.")
         advice = (
@@ -61,12 +61,17 @@ def evictions_summary(evictions: Sequence[PastEviction]) -> str:
     return f"{latest} (one of {len(evictions):,} recent evictions)" if evictions[1:] else latest
 
 
+def _largest_excess(message: str) -> re.Match[str] | None:
+    """Return the container furthest above its request, or None if an unreadable quantity leaves that open."""
+    try:
+        return max(_USAGE.finditer(message), key=_excess, default=None)
+    except QuantityError:
+        return None
+
+
 def _excess(usage: re.Match[str]) -> int:
     """Return the bytes by which a container exceeded its request. The kubelet lists all that did, unsorted."""
-    try:
-        used, requested = (to_resource_units("memory", parse_quantity(usage[name])) for name in ("usage", "request"))
-    except QuantityError:
-        return 0
+    used, requested = (to_resource_units("memory", parse_quantity(usage[name])) for name in ("usage", "request"))
     return used - requested
 
 

@@ -198,11 +198,14 @@ def test_rejection_during_a_shutdown_is_recorded(load):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_eviction_blames_the_container_furthest_above_its_request(load, order):
-    usages = [("proxy", "8Ki", "0"), ("indexer", "4Gi", "1Gi"), ("db", "9Gi", "8Gi"), ("odd", "much", "0")][::order]
+@pytest.mark.parametrize("amount", ["1Mi", "much"])
+def test_eviction_blames_the_container_furthest_above_its_request(load, order, amount):
+    usages = [("proxy", "8Ki", "0"), ("indexer", "4Gi", "1Gi"), ("db", "9Gi", "8Gi"), ("odd", amount, "0")][::order]
     message = "".join("Container {} was using {}, request is {}, has more. ".format(*usage) for usage in usages)
     cluster = load(failed_pod("a", "Evicted", f"The node was low on resource: memory. {message}"))
-    assert "indexer" in eviction_wording(*past_evictions(cluster.session.autoscaling.loaded)).advice
+    words = eviction_wording(*past_evictions(cluster.session.autoscaling.loaded))
+    assert ("indexer" in words.advice) == (amount != "much")
+    assert ("much" in words.evidence[-1]) == (amount == "much")
 
 
 NO_CAPACITY = "InsufficientInstanceCapacity: none in the Availability Zone you requested (a). Choose b"
