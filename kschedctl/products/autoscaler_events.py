@@ -36,6 +36,19 @@ def may_concern_new_nodes(reason: str) -> bool:
     return not any(re.search(row.unrelated, reason) for row in AUTOSCALER_EVENTS)
 
 
+class KeptNodeEvents(ProductFact, frozen=True):
+    """The reasons of the Events that say why an autoscaler does not remove a node."""
+
+    reasons: tuple[str, ...]
+
+
+KEPT_NODE_EVENTS: Final = KeptNodeEvents(
+    ("DisruptionBlocked", "Unconsolidatable", "ConsolidationRejected"),
+    source="kubernetes-sigs/karpenter 0756238da5: pkg/events/reason.go",
+)
+"""NodeRepairBlocked is left out, since it says why pods stay on a broken node."""
+
+
 class ScaleUpEvent(ProductFact, frozen=True):
     """An Event that announces or refuses a node for a pod, and a pattern for what its message names."""
 

@@ -49,7 +49,8 @@ LAUNCH_ERRORS: Final = (
         source=_AWS,
     ),
     CloudLaunchError(
-        # The provider appends `aws-error-code=UnfulfillableCapacity` to other errors too. The last code is GCE's.
+        # The provider appends `aws-error-code=UnfulfillableCapacity` to other errors too. The last code is GCE's
+        # (ErrorCodeResourcePoolExhausted in Cluster Autoscaler).
         "InsufficientInstanceCapacity|(?<!aws-error-code=)UnfulfillableCapacity|ReservationCapacityExceeded"
         "|RESOURCE_POOL_EXHAUSTED",
         "the cloud is out of capacity for its instance types",

@@ -30,7 +30,7 @@ _START_FAILURES: Final = (
         "Wait for the retry. If that lasts, find what else calls the cloud's API, or ask for a higher rate limit",
     ),
     StartFailure(
-        # OpenStack's words are from rackerlabs/spot#210.
+        # OpenStack's words are those of Nova's TooManyDiskDevices.
         r"^FailedAttachVolume.*(ResourceExhausted|LimitExceeded|max(imum)? (allowed )?number of (?!attempts))",
         "the node can attach no more volumes, although the limit that its CSI driver reports allows this one",
         f"{_MOVE}. To prevent it, make the CSI driver report a lower limit (allocatable.count in the CSINode): "
@@ -81,7 +81,8 @@ _START_FAILURES: Final = (
         "Check the size of the image, and the node's connection to the registry",
     ),
     StartFailure(
-        # The second line has the words of Azure CNI (Azure/AKS#2532) and Calico.
+        # The second line has the words of Azure CNI (errNoAvailableAddresses), Azure CNS and Calico
+        # (IPAMAssignments.PartialFulfillmentError).
         r"^FailedCreatePodSandBox.*(assign an IP|allocate (an )?IP|no (available )?IP|range is full"
         r"|No available addresses|not enough IPs|Assigned 0 out of \d+ requested IP)",
         "the network plugin has no IP address for the pod",

@@ -19,6 +19,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS
+from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, is_from_scheduler, quoted_record
 from kschedctl.sources.evidence import is_eviction_event
 from kschedctl.workloads import WORKLOAD_TYPES
@@ -133,9 +134,11 @@ def _condition_records(obj: TopLevel) -> Iterator[Record]:
 
 
 def _hook_records(obj: TopLevel) -> Iterator[Record]:
-    """Yield the annotation that lets Helm delete an object, if that is being deleted."""
-    if (time := obj.metadata.deletion_timestamp) and (hook := obj.metadata.annotations.get("helm.sh/hook")):
-        yield quoted_record(key_of(obj), "Terminating", f"helm.sh/hook={hook}", time=time)
+    """Yield the annotations that let a deploy tool delete an object, if that is being deleted."""
+    if time := obj.metadata.deletion_timestamp:
+        for key, events in obj.metadata.annotations.items():
+            if key in HOOK_ANNOTATIONS:
+                yield quoted_record(key_of(obj), "Terminating", f"{key}={events}", time=time)
 
 
 def _backoff_records(obj: TopLevel) -> Iterator[Record]:

@@ -22,7 +22,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
+from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, KEPT_NODE_EVENTS, may_concern_new_nodes
 from kschedctl.simulation.launch_failures import launch_warnings
 from kschedctl.simulation.object_records import is_eviction, object_records, telling_records
 from kschedctl.simulation.recorded_preemptions import RecordedPreemptions
@@ -189,7 +189,7 @@ class _RecordIndex:
     def _of_nodes(self, names: Iterable[str]) -> Iterator[Record]:
         """Yield the records of nodes as far as they concern pods. Why a node is not removed does not."""
         for name in filter(None, dict.fromkeys(names)):
-            yield from (record for record in self._of_node(name) if not re.search("Blocked|^Uncons", record.reason))
+            yield from (record for record in self._of_node(name) if record.reason not in KEPT_NODE_EVENTS.reasons)
 
     def _of_node(self, name: str) -> list[Record]:
         """Return the records of the node or NodeClaim with a name, and those of the node's NodeClaim."""
