@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from shlex import join
 from typing import Final
 
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
+from kschedctl.simulation.recorded_evictions import PastEviction
 from kschedctl.simulation.records import Record, Records
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 
 _JOB_FAILURES: Final = {
-    "BackoffLimitExceeded": "its pods failed more often than its backoffLimit allows",
+    "BackoffLimitExceeded": "it reached its backoffLimit",
     "DeadlineExceeded": "it did not finish within its activeDeadlineSeconds",
     "PodFailurePolicy": "a pod failed in a way that its podFailurePolicy does not retry",
 }
@@ -68,11 +70,14 @@ def terminating_wording(pod: Pod, *, is_node_down: bool) -> Wording:
     )
 
 
-def failed_job_wording(record: Record) -> Wording:
-    """Word the condition of a Job that has failed."""
+def failed_job_wording(record: Record, evictions: Iterable[PastEviction]) -> Wording:
+    """Word the condition of a Job that has failed, and the latest of the `evictions` that hit one of its pods."""
+    evicted = [
+        f"Its pod {each.pod.name} was {each.evictor.outcome}." for each in evictions if each.workload == record.subject
+    ]
     return Wording(
         _JOB_FAILURES.get(record.reason, "the Job has failed"),
-        (f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods.",),
+        (*evicted[:1], f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods."),
         "Find out why it failed, and then recreate the Job",
         (describe_command(*record.subject),),
     )

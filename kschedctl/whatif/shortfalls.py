@@ -26,6 +26,7 @@ from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.control_plane import controller_manager_stall
 from kschedctl.simulation.pod_start import StartRule
+from kschedctl.simulation.recorded_evictions import past_evictions
 from kschedctl.simulation.records import (
     MAX_AGE,
     RETRY_GRACE,
@@ -209,9 +210,8 @@ def _controller_shortfalls(
         yield from _cron_job_shortfalls(records, controller)
     elif isinstance(controller, Job) and (failure := _job_failure(records, controller)) is not None:
         if is_named or not (records.is_older(MAX_AGE, failure.time) or _has_later_run(records, controller)):
-            yield _recorded(
-                root_key(records, controller), Stage.START, "job-failed", failure, failed_job_wording(failure)
-            )
+            wording = failed_job_wording(failure, past_evictions(session.autoscaling.loaded))
+            yield _recorded(root_key(records, controller), Stage.START, "job-failed", failure, wording)
     elif (rejection := records.kubelet_rejection(controller)) is not None:
         # The latest replacement exists for a moment, so count what is not ready.
         if (count := desired_count(controller) - sum(map(is_ready, records.store.pods_of(controller)))) > 0:

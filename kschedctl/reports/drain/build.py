@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
+from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.reports.drain.model import DeniedRequest, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
 from kschedctl.reports.explain.build import ReportHeader
@@ -58,6 +59,7 @@ def drain_report(
         deadlocks = list(map(_blocking_pdb_report, pdb_causes(drain_result)))
         other_reasons |= {key: cause.reason for key, (cause, _) in blocked_evictions(drain_result).items()}
     awaited_pods = drain_result.awaited_pods
+    failed_jobs = {job for caveat in header.cluster.caveats if caveat.code == JOB_FAILS.id for job in caveat.workloads}
     return Drain(
         scheduler=header.scheduler,
         cluster=header.cluster,
@@ -66,7 +68,7 @@ def drain_report(
         possible=drain_result.succeeds,
         effects=drain_result.effects.value,
         waves=drain_result.waves,
-        pods=[_drained_pod_report(drained_pod) for drained_pod in drain_result.pods],
+        pods=[_drained_pod_report(drained_pod, failed_jobs) for drained_pod in drain_result.pods],
         workloads=with_blockers(workload_placements(_tasks(drain_result), {}, other_reasons), header.cluster),
         deadlocks=[_with_awaited_cause(pdb, awaited_pods) for pdb in deadlocks],
         denied=[DeniedRequest(refusal.node, refusal.pod, refusal.reason.text) for refusal in drain_result.refusals],
@@ -103,7 +105,8 @@ def _tasks(drain_result: DrainSimulation) -> list[TrackedPod]:
     return [tracked_pod for tracked_pod in drain_result.tasks if tracked_pod.placed or tracked_pod in unscheduled_pods]
 
 
-def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
+def _drained_pod_report(drained_pod: PodOnDrainedNode, failed_jobs: set[str]) -> DrainedPod:
+    replacement = None if str(drained_pod.workload) in failed_jobs else drained_pod.task
     return DrainedPod(
         namespace=drained_pod.pod.namespace,
         name=drained_pod.pod.name,
@@ -113,10 +116,10 @@ def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
         returns_with_node=belongs_to_node(drained_pod.pod.metadata),
         wave=drained_pod.wave or None,
         waited_for=[pdb_state.name for pdb_state in drained_pod.blocking_pdbs],
-        placed_on=drained_pod.task.node if drained_pod.task else None,
-        not_created=drained_pod.task is not None and drained_pod.task.not_created,
-        replaced=drained_pod.deletion is None or drained_pod.task is not None,
-        refused=drained_pod.task is not None and drained_pod.task.kubelet_rejection is not None,
+        placed_on=replacement.node if replacement else None,
+        not_created=replacement is not None and replacement.not_created,
+        replaced=drained_pod.deletion is None or replacement is not None,
+        refused=replacement is not None and replacement.kubelet_rejection is not None,
     )
 
 

@@ -78,6 +78,7 @@ class ScaleDownReport(ReportObject, frozen=True):
     recorded_before_change: Annotated[bool, doc("Whether `recorded` predates a change, and may not hold.")] = False
     fix: Annotated[FixReport | None, doc("Tested changes that let it go. Only a few nodes are tried.")] = None
     fix_fails: Annotated[bool, doc("Whether it stays even if the settings among its blockers are changed.")] = False
+    failing_jobs: Annotated[list[str], doc("The Jobs that fail if it is removed, as namespace/name.")] = []
 
 
 def _preference_step(workloads: Sequence[str]) -> str:
@@ -119,6 +120,7 @@ def scale_down_report(scale_down: NodeScaleDown) -> ScaleDownReport:
         allowed_by="" if scale_down.blockers else scale_down.allowed_by,
         needed_after_others=scale_down.needed_after_others,
         recorded_before_change=scale_down.recorded_before_change,
+        failing_jobs=list(scale_down.failing_jobs),
     )
 
 

@@ -103,7 +103,9 @@ def _verdict(autoscaler: str, reports: Sequence[ScaleDownReport]) -> str:
     nodes = f"any of {len(removable)} nodes" if removable[1:] else removable[0].node
     if needed_count := sum(bool(report.needed_after_others) for report in removable):
         nodes = f"up to {plural(len(removable) - needed_count, 'node')}"
-    return f"{autoscaler} {'may' if any(report.recorded for report in removable) else 'can'} {verb} {nodes}"
+    jobs = sorted({job for report in removable for job in report.failing_jobs})
+    loss = f", which can make Job {join_names(jobs, 2)} fail" if jobs else ""
+    return f"{autoscaler} {'may' if any(report.recorded for report in removable) else 'can'} {verb} {nodes}{loss}"
 
 
 def _removable_evidence(removable: Sequence[ScaleDownReport]) -> Iterator[str]:

@@ -118,6 +118,7 @@ class NodeScaleDown(Struct, frozen=True):
 
     `needed_after_others` is why a node without blockers stays once the other checked nodes are gone.
     `recorded` is the autoscaler's own reason to keep it. `owners` has the workload of each of its pods.
+    `failing_jobs` are the Jobs that would not survive the eviction of those pods.
     """
 
     node: str
@@ -131,6 +132,7 @@ class NodeScaleDown(Struct, frozen=True):
     owners: Mapping[str, str] = {}
     recorded: str = ""
     recorded_before_change: bool = False
+    failing_jobs: Sequence[str] = ()
 
 
 def merge_blockers_by_reason(pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:

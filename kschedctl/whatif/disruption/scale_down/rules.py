@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from typing import Final
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.apps import Job
 from kschedctl.objects.cluster_autoscaler import SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodePool
 from kschedctl.objects.node import Node
@@ -28,6 +30,7 @@ from kschedctl.whatif.disruption.scale_down.blockers import (
 )
 from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
+from kschedctl.workloads.job import fails_after_evictions
 
 AutoscalerRules = KarpenterRules | ClusterAutoscalerRules
 _ELIGIBILITY_CODES: Final = (BlockerCode.DISABLED, BlockerCode.UTILIZATION, BlockerCode.NOT_INITIALIZED)
@@ -76,9 +79,17 @@ class ScaleDownRules:
                         removal.replacement,
                         rules.allowed_by(node),
                         owners={pod.full_name: str(self._api_state.workload_of(pod)) for pod in pods},
+                        failing_jobs=list(self._failing_jobs(pods)),
                     )
                 )
             return self._with_joint_removal(results)
+
+    def _failing_jobs(self, pods: Sequence[Pod]) -> Iterator[str]:
+        ownership = self._api_state.ownership
+        for key, count in Counter(ownership.owner_chain(pod)[0] for pod in pods if not pod.is_terminating).items():
+            job = ownership.workload(key)
+            if isinstance(job, Job) and fails_after_evictions(job, count):
+                yield job.full_name
 
     def _with_joint_removal(self, results: list[NodeScaleDown]) -> list[NodeScaleDown]:
         """Mark the nodes that Cluster Autoscaler could remove alone, but not with the others."""
