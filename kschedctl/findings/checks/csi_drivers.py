@@ -9,7 +9,7 @@ from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
-from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.findings.subjects import ClusterInput, CreatedPods, SettledCluster
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.grouping import group_pairs
@@ -19,6 +19,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.volumes.claims import claim_class_name, claim_uses
+from kschedctl.scheduler.volumes.csi_migration import in_tree_plugin
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -66,6 +67,24 @@ def absent_csi_drivers(created: CreatedPods) -> Iterator[Finding]:
             weight=blocker_if(not may_be_installed),
             blocks=() if may_be_installed else dict.fromkeys(workloads),
         )
+
+
+@runs_on(SettledCluster)
+def arriving_csi_drivers(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the pending pods whose in-tree volume waits for the node label of a driver that the changes install."""
+    store = settled.result.api_state
+    uses = {use.key: pod.workload for pod in settled.result.pending for use in claim_uses(pod.pod)}
+    for key, workload in uses.items():
+        claim = store.find(PersistentVolumeClaim, key.name, key.namespace)
+        volume = store.find(PersistentVolume, claim.spec.volume_name) if claim else None
+        plugin = in_tree_plugin(volume.spec) if volume else None
+        if plugin and store.find(CsiDriver, plugin.driver) and not store.loaded.find(CsiDriver, plugin.driver):
+            yield CSI_DRIVER_ABSENT.finding(
+                f"{title_of(workload)} may be scheduled once the new CSI driver {plugin.driver} has labeled the nodes",
+                [workload],
+                weight=Weight.UNKNOWN,
+                next_step="Check again once the driver's pods are ready",
+            )
 
 
 def _drivers_of(pod: Pod, objects: ObjectStore) -> Iterator[str]:
