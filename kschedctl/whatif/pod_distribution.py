@@ -2,7 +2,7 @@
 
 Kubernetes applies a spreading rule only when it schedules a pod, so running pods can break their own rule. The rules
 are the pod's spread constraints and its preferred anti-affinity. Pods without a rule are uneven only if they crowd
-into one node or zone, since nobody has asked for more.
+into one node or zone, since no rule asks for more.
 """
 
 from __future__ import annotations

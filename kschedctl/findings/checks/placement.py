@@ -23,7 +23,7 @@ REPLICAS_DO_NOT_FIT = register(
     "replicas-do-not-fit",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "`explain` finds a node for the first replica of a manifest, but not for all, or only by preemption.",
+    "`explain` schedules the first replica of a manifest, but not all replicas, or only by preemption.",
     "not all replicas of {} fit",
     "Lower the replicas, or make room for them",
 )

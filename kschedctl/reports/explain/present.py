@@ -201,7 +201,7 @@ def _with_running_workload(subject: ScreenSubject, report: Explanation, running:
     state = running_state(running, is_simulated=is_simulated)
     uneven = running.uneven
     next_pod = _next_pod_text(report, running)
-    # The other warnings are about the victims of a pod that nobody has asked for.
+    # The other warnings are about the victims of a hypothetical pod.
     subject = replace(subject, warnings=list(_unready_sentences(running)), is_observed=is_count_observed(report))
     if uneven is not None and uneven.needs_attention:
         return replace(

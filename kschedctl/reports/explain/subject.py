@@ -142,7 +142,7 @@ def explain_answer(report: Explanation) -> Answer:
 
 
 def _answer_for_running_pods(answer: Answer) -> Answer:
-    """Ask for nothing on behalf of a pod that nobody has requested, or because of a minor note."""
+    """Ask for nothing on behalf of a hypothetical pod, or because of a minor note."""
     caveats = [
         caveat if caveat.is_open or caveat.summary else replace(caveat, next_step="")
         for caveat in answer.caveats

@@ -211,7 +211,7 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     pools: Annotated[list[PoolOverview], doc("The pools, by name.")]
     other_nodes: Annotated[list[str], doc("The cordoned, not ready and control plane nodes, which no pool counts.")]
     since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
-    pending_pods: Annotated[int, doc("The pods that find no node even without growth, other than placeholders.")] = 0
+    pending_pods: Annotated[int, doc("The pods that are pending even without growth, except placeholders.")] = 0
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     unready_nodes: Annotated[list[str], doc("The nodes among `otherNodes` that are not ready.")] = []
 

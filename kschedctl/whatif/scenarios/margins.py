@@ -123,7 +123,7 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
 
 
 def _outcome_text(pod: TrackedPod, *, had_losses: bool) -> str:
-    """Say what becomes of a replacement pod. One that admission refuses is never pending."""
+    """Say what happens to a replacement pod. One that admission refuses is never pending."""
     reason = pod.reason
     if reason and reason.stage is Stage.CREATE and reason.blocker and reason.blocker.kind != "Pod":
         return f"are no longer replaced, because of {reason.blocker.in_words}"
