@@ -1,13 +1,13 @@
-"""Subclasses of `BlockCause` that use its former fields, or that yield a `ChangeStep` as a candidate."""
+"""Subclasses of `BlockCause` that use former fields, also of `Remark`, or that yield a `ChangeStep` as a candidate."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any, Final
 
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
-from kschedctl.causes.base import BlockCause, FixOrder
+from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import Origins
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.step import ChangeStep
@@ -51,11 +51,28 @@ def step_as_candidate(*args: Any, **kwargs: Any) -> CandidateStep:
     return CandidateStep(**fields)
 
 
+def facts_after(self: BlockCause, condition: str) -> Iterator[Remark]:
+    """Yield the facts for another cause to quote. The first opens with a `condition`."""
+    main_fact, *other_facts = self.facts()
+    yield replace(main_fact, text=f"{condition}, {main_fact.text}")
+    yield from other_facts
+
+
 def adapt_subclass(subclass: Any) -> None:
     """Let a subclass work that may have been written for an earlier release."""
     _translate_old_fields(subclass)
+    _set_details_aside(subclass)
     if "candidates" in vars(subclass):
         _convert_steps_to_candidates(subclass)
+
+
+def _set_details_aside(subclass: Any) -> None:
+    own_facts = subclass.supporting_facts
+
+    def supporting_facts(cause: BlockCause) -> Iterator[Remark]:
+        return (replace(fact, is_aside=True) if fact.is_detail else fact for fact in own_facts(cause))
+
+    subclass.supporting_facts = supporting_facts
 
 
 def _convert_steps_to_candidates(subclass: Any) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import wraps
 from importlib import import_module
 from operator import attrgetter
@@ -12,16 +12,16 @@ from typing import Any
 
 from kschedctl._compat.signatures import (
     OLD_CALLS,
+    OLD_FIELDS,
     OLD_MEMBERS,
     OLD_SUBCLASSES,
-    OLD_SWITCHES,
     RENAMED_SWITCHES,
     IsOldCall,
 )
 
 
 def patch_module(module: ModuleType) -> None:
-    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS`, `OLD_SWITCHES` and `OLD_SUBCLASSES`."""
+    """Apply the module's entries in `OLD_MEMBERS`, `OLD_CALLS`, `OLD_FIELDS` and `OLD_SUBCLASSES`."""
     key = module.__name__.partition(".")[2]
     for old, new in OLD_MEMBERS.get(key, {}).items():
         setattr(*_owner_and_name(module, old), _OldMember(f"{module.__name__}.{old}", new))
@@ -33,14 +33,14 @@ def patch_module(module: ModuleType) -> None:
             continue
         wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
         setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
-    for name, switches in OLD_SWITCHES.get(key, {}).items():
-        _add_old_switches(module, getattr(module, name), switches)
+    for name, defaults in OLD_FIELDS.get(key, {}).items():
+        _add_old_fields(module, getattr(module, name), defaults)
     for name, target in OLD_SUBCLASSES.get(key, {}).items():
         _adapt_old_subclasses(getattr(module, name), target)
 
 
-def _add_old_switches(module: ModuleType, base: type, switches: tuple[str, ...]) -> None:
-    """Replace a struct with a subclass that has more bool fields, since a struct cannot gain fields once defined.
+def _add_old_fields(module: ModuleType, base: type, defaults: Mapping[str, object]) -> None:
+    """Replace a struct with a subclass that has more fields, since a struct cannot gain fields once defined.
 
     The module's own subclasses of the struct are replaced too, so that they inherit from the new base.
     """
@@ -52,9 +52,9 @@ def _add_old_switches(module: ModuleType, base: type, switches: tuple[str, ...])
         setattr(module, struct.__name__, replacement)
 
     own_subclasses: list[type] = base.__subclasses__()
-    replace_struct(base, (base,), [(name, bool, False) for name in switches])
+    replace_struct(base, (base,), [(name, type(value), value) for name, value in defaults.items()])
     new_base = getattr(module, base.__name__)
-    for name in RENAMED_SWITCHES.keys() & switches:
+    for name in RENAMED_SWITCHES.keys() & defaults:
         _read_with_current_field(new_base, name, RENAMED_SWITCHES[name])
     for subclass in own_subclasses:
         replace_struct(subclass, (subclass, new_base), [])

@@ -10,6 +10,7 @@ from typing import Any, Final
 OLD_MEMBERS: Final = {
     "admission.existing_pods": {"ExistingPodAdmission.admit_candidate": "validation:admit_candidate"},
     "autoscaling.settings": {"AutoscalingSettings.has_failed": "is_in_failed_domain"},
+    "causes.base": {"BlockCause.facts_after": "causes:facts_after"},
     "objects.quantity": {"Quantity.big": "is_big_decimal", "Quantity.saturated": "saturated_value"},
     "objects.upstream_bug": {"UpstreamBug.mended": "fixed_in", "UpstreamBug.text": "description"},
     "reports.blocked": {"DiagnosedReport.causes": "reports:causes"},
@@ -214,13 +215,24 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""
 
-OLD_SWITCHES: Final = {
-    "causes.base": {"BlockCause": ("recurs", "hint_first", "has_all_fixes", "needs_pod_deletion", "is_decisive")}
+OLD_FIELDS: Final[Mapping[str, Mapping[str, Mapping[str, object]]]] = {
+    "causes.base": {
+        "BlockCause": dict.fromkeys(
+            ("recurs", "hint_first", "has_all_fixes", "needs_pod_deletion", "is_decisive"), False
+        ),
+        "Remark": {
+            "covers_symptom": False,
+            "is_detail": False,
+            "requirement": "",
+            "headline_clause": "",
+            "as_evidence": "",
+        },
+    }
 }
-"""Module -> base struct -> its former bool fields, which the adapter in `OLD_SUBCLASSES` gives their effect."""
+"""Module -> struct -> its former fields and their defaults. The adapter in `OLD_SUBCLASSES` gives them an effect."""
 
 RENAMED_SWITCHES: Final = {"is_decisive": "names_fault"}
-"""Field in `OLD_SWITCHES` -> the current field with the same meaning, which can also be read by the old name."""
+"""Field in `OLD_FIELDS` -> the current field with the same meaning, which can also be read by the old name."""
 
 OLD_SUBCLASSES: Final = {"causes.base": {"BlockCause": "causes:adapt_subclass"}}
 """Module -> base class -> the `module:adapter` that receives each subclass from outside kschedctl."""

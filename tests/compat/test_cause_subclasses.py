@@ -6,7 +6,7 @@ import pytest
 from msgspec import defstruct
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder
+from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder, Remark
 from kschedctl.causes.omissions import InputOmission
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
@@ -141,3 +141,29 @@ def test_step_accepts_its_released_arguments(args, fields, expected):
 def test_cluster_changes_keeps_its_import_path(name):
     with pytest.deprecated_call():
         assert callable(old(f"causes.cluster_changes:{name}"))
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"covers_symptom": True},
+        {"is_detail": True},
+        {"requirement": "a"},
+        {"headline_clause": "b"},
+        {"as_evidence": "c"},
+    ],
+)
+def test_remark_takes_its_released_fields(fields):
+    remark = Remark("Successor", "its successor is gold", **fields)
+    methods = {"text": lambda _: "tier tin was retired", "details": lambda _: [remark]}
+    cause = defstruct("RetiredTier", [], bases=(BlockCause,), namespace=methods)(code="RetiredTier")
+
+    assert {name: getattr(pickle.loads(pickle.dumps(remark)), name) for name in fields} == fields
+    assert bool(cause.asides()) is ("is_detail" in fields)
+
+
+def test_cause_can_quote_the_facts_of_another():
+    with pytest.deprecated_call():
+        (fact,) = cause_with_default("recurs", value=False).facts_after("before")
+
+    assert fact.text == "before, tier tin was retired"
