@@ -44,7 +44,6 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
 _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.VOLUME_TOPOLOGY: "the pod's volume",
@@ -53,18 +52,6 @@ _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.POD_AFFINITY: "the pod affinity",
 }
 _COMPARISON_CODES: Final = ("ChangedValue", "PoolComparison", "Comparison")
-_SELF_EXPLAINING_CAUSES: Final = (
-    *SELECTING_CAUSES,
-    CauseCode.INSUFFICIENT_RESOURCE,
-    CauseCode.CORDONED,
-    CauseCode.HOST_PORT,
-    CauseCode.UNTOLERATED_TAINT,
-    CauseCode.SPREAD_LABEL,
-    CauseCode.EXISTING_POD_ANTI_AFFINITY,
-    CauseCode.CSI_DRIVER_MISSING,
-    CauseCode.NODE_FEATURE,
-)
-"""The causes to whose clause the plugin's own text adds nothing."""
 
 
 class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
@@ -173,20 +160,15 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return any(mismatch.distance == Distance.CHANGED for mismatch in self.mismatches)
 
     def details(self) -> Iterator[Remark]:
-        """Yield the facts about the main obstacle, and the limits that the pod's own manifest does not show."""
-        has_specific_clause = self.lead or self.origin.clause or self._is_observed(self.main)
-        if not (has_specific_clause or self._has_low_attach_limit or self.main.cause.code in _SELF_EXPLAINING_CAUSES):
-            yield Remark("Detail", self.main.eligible_text or self.main.text)
+        """Yield the facts about the main obstacle, and the objects behind limits that no table names."""
+        if self.main.cause.code == CauseCode.PVC_UNUSABLE and not (self.lead or self.origin.clause):
+            # No node has a part in this reason, so a screen has no table of nodes.
+            yield Remark("Detail", self.main.text)
         yield from self.origin.remarks
         for origin in self.limit_origins:
-            if origin.owner and origin.demand not in self.text():
+            if origin.owner and not origin.bound_claim and origin.demand not in self.text():
                 yield Remark("Selection", f"{origin.demand}, which rules out other nodes")
         yield from self.surroundings
-
-    @property
-    def _has_low_attach_limit(self) -> bool:
-        """Whether the main obstacle is a volume attach limit so low that the CSI driver is probably misconfigured."""
-        return wording_of(self.main) is WORDING["LowAttachLimit"]
 
     def _is_observed(self, reason: ReasonGroup) -> bool:
         """Return whether to word a reason with the clause that was built from the nodes' actual values.
@@ -335,7 +317,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             return [kubectl_command("describe", "pvc", cause.name, namespace=cause.namespace)]
         if wording_of(self.main) is WORDING["OutOfService"]:
             return [kubectl_command("describe", "node", self.nodes.names[0])]
-        if self._has_low_attach_limit:
+        if wording_of(self.main) is WORDING["LowAttachLimit"]:
             return [kubectl_command("get", "csinode", self.nodes.names[0], "-o", "yaml")]
         return []
 

@@ -72,7 +72,7 @@ def _fault_remark(fault: ReasonGroup, node_names: Sequence[str], attempt: Failed
     others = "the other nodes are full" if attempt.main.cause.code in SHORTAGES else "no other node can take the pod"
     return Remark(
         NODES_DOWN,
-        f"the taint {fault.cause.key} keeps new pods off {'those nodes' if node_names[1:] else 'that node'}",
+        "",
         f"Repair or replace {nodes}",
         settings=(field_of(attempt.node(node_names[0]), "spec", "taints"),),
         commands=(kubectl_command("describe", "node", node_names[0]),),

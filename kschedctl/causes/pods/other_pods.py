@@ -35,7 +35,6 @@ from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.scheduler.plugins.explanations.formatting import selector_text, term_text
 from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.whatif.own_nodes import marks_out_of_service
@@ -383,14 +382,9 @@ def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
             namespaces = sorted({record.namespace for record in matches})
             names = format_names(namespaces, 3)
             selector_mismatch = _namespace_mismatch_text(term, namespaces, attempt)
-            evidence = (
-                f"the required pods with {selector_text(term.selector)} run only in that namespace"
-                if selector_mismatch
-                else f"the pod affinity requires a pod with {term_text(term)}"
-            )
             yield Remark(
                 "OtherNamespace",
-                evidence,
+                "the required pods run only in that namespace" if selector_mismatch else "",
                 f"Add {names} to the namespaces of the podAffinity term",
                 reason=selector_mismatch
                 or f"its pod affinity does not search namespace {names}, where the matching pods run",

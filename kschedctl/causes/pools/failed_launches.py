@@ -88,7 +88,7 @@ def dead_zone_launch(facts: PodFacts) -> LaunchesIntoDeadZone | None:
 
 
 class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
-    """The pod's own node group is paused after a failed scale-up. `symptom` is what the existing nodes lack."""
+    """The pod's own node group is paused after a failed scale-up."""
 
     code: str = "NodePool"
     names_fault: bool = True
@@ -96,7 +96,6 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
     rules_out: frozenset[str] = (NODE_CHANGES | {FixKind.DEVICE_PLUGIN}) - {FixKind.NEW_NODE}
     group: str
     error: str
-    symptom: BlockCause
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -105,7 +104,6 @@ class GroupInBackoff(BlockCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         yield _failed_scale_up("the group", self.error)
-        yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}")
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -138,9 +136,7 @@ def group_backoff(facts: PodFacts) -> Iterator[Offer]:
     group_warning = group_failure(loaded_records(facts.session.autoscaling.loaded), group)
     error = backoff.error or next(pod_event_messages, group_warning.message if group_warning else "")
     if backoff.has_template and all(reason.code is not NoScaleUpCode.LIMIT for reason in facts.pool_reasons):
-        yield GroupInBackoff(
-            owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error, symptom=facts.symptom
-        )
+        yield GroupInBackoff(owner=NamedObject(kind="NodeGroup", name=group), group=group, error=error)
     elif error:
         yield _failed_scale_up(f"node group {group}", error)
 
@@ -153,7 +149,7 @@ def _failed_scale_up(group_title: str, error: str) -> Remark:
 
 
 class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
-    """The autoscaler has failed to launch a node in the pod's own pool. `symptom` is what the existing nodes lack."""
+    """The autoscaler has failed to launch a node in the pod's own pool."""
 
     code: str = "NodePool"
     names_fault: bool = True
@@ -162,7 +158,6 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
     autoscaler: AutoscalerName
     pool_name: str
     failure: Record
-    symptom: BlockCause
 
     @property
     def _pool_title(self) -> str:
@@ -182,7 +177,6 @@ class PoolLaunchFails(BlockCause, frozen=True, kw_only=True):
         text = error.quoted_in(self.failure.message) if error else self.failure.text
         quote = shorten(text, _MAX_QUOTE_LENGTH, placeholder=" [...]").removesuffix(".")
         yield Remark("ScaleUpFailed", f'{self.autoscaler} recorded on {subject.kind} {subject.name}: "{quote}"')
-        yield Remark(self.symptom.code, f"the pod needs a new node, because {self.symptom.text()}", is_aside=True)
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -222,7 +216,6 @@ def failed_launch(facts: PodFacts) -> Iterator[PoolLaunchFails]:
                 autoscaler=AutoscalerName.KARPENTER if is_node_pool else AutoscalerName.CLUSTER_AUTOSCALER,
                 pool_name=name,
                 failure=failure,
-                symptom=facts.symptom,
             )
 
 

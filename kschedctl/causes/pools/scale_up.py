@@ -92,18 +92,8 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
-        reason = self.reason
         if _has_faulty_nodes(self.symptom):
             yield Remark("NoScaleUp", self._pool_text())
-        if reason.limits and reason.autoscaler == AutoscalerName.KARPENTER:
-            main_limit, *other_limits = reason.limits
-            yield Remark("PoolLimit", f"the NodePool already uses {main_limit.used} {main_limit.resource}")
-            for limit in other_limits:
-                maximum = format_quantity(limit.resource, limit.maximum)
-                yield Remark(
-                    "PoolLimit",
-                    f"its limits.{limit.resource} of {maximum} is too low as well, with {limit.used} in use",
-                )
         # The table of nodes says why the pod needs a new node.
         yield from (replace(fact, is_aside=True) for fact in self.symptom.facts())
 
@@ -252,7 +242,6 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`. What holds the resources of the existing nodes does not matter."""
         yield from (remark for remark in self.symptom.details() if remark.code == "DefaultRequest")
-        yield Remark("NoScaleUp", _refusal_text(self.reason))
         yield Remark("ExistingNodes", "no existing node has enough either, even if other pods moved away")
 
     @property
@@ -413,18 +402,16 @@ def _recorded_refusal(facts: PodFacts) -> Iterator[Offer]:
     event = next((record for record in facts.records if record.reason == "NotTriggerScaleUp"), None)
     if event is None:
         return
-    declined = "Cluster Autoscaler declined to add a node"
-    quote = f"Cluster Autoscaler reports {event.text}" if event.message else ""
-    if NO_GROUP_CONSIDERED.targets(event.message):
-        quote = "Cluster Autoscaler considered no node group for the pod"
+    if NO_GROUP_CONSIDERED.targets(event.message):  # The Event's own words do not say so.
+        yield Remark("ScaleUpDeclined", "Cluster Autoscaler considered no node group for the pod")
     groups = [reason.pool for reason in facts.pools.unknown]
     if not groups:
-        yield Remark("ScaleUpDeclined", quote or declined)
         return
     hint = (
         f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
         "resource that the pod needs. Cluster Autoscaler knows an empty group only from those, or for an EKS managed "
         "group through the permission eks:DescribeNodegroup"
     )
-    yield Remark("ScaleUpDeclined", quote, hint=hint, reason=f"{declined}, although a node group is empty")
+    reason = "Cluster Autoscaler declined to add a node, although a node group is empty"
+    yield Remark("ScaleUpDeclined", "", hint, reason=reason)
     yield replace(facts.symptom, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
