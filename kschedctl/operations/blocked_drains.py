@@ -13,6 +13,7 @@ from kschedctl.operations.blocked import blocked_in
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
 from kschedctl.reports.gate.sentences import surge_step
+from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -36,6 +37,7 @@ def with_drain_advice(
 ) -> tuple[ExpectationResult, list[BlockedWorkload]]:
     """Add the pods' reasons and any surge that would help to a check about drains, and list what blocks them."""
     blocked: dict[WorkloadKey, BlockedWorkload] = {}
+    drained_pods: list[PodOnDrainedNode] = []
     violations = check_result.findings
     diagnosed_count = 0
     upgrade = upgrade_expectation if check_result.upgrade else None
@@ -55,12 +57,16 @@ def with_drain_advice(
             if has_new_workload and diagnosed_count < _MAX_DIAGNOSED_DRAINS:
                 diagnosed_count += 1
                 add_causes(drain_result, cluster)
+            drained_pods += (pod for pod in drain_result.pods if pod.workload not in blocked)
             for entry in blocked_in(drain_result):
                 blocked.setdefault(entry.workload, replace(entry, during="upgrade" if upgrade else "drain"))
     next_steps = []
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
-    return replace(check_result, findings=violations, next_steps=tuple(next_steps)), list(blocked.values())
+    advised = replace(
+        check_result, findings=violations, next_steps=tuple(next_steps), drained_pods=tuple(drained_pods)
+    )
+    return advised, list(blocked.values())
 
 
 @contextmanager

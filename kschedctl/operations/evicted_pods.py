@@ -18,6 +18,8 @@ from kschedctl.reports.explain.build import ReportHeader, eviction_explanation
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present import running_state
 from kschedctl.reports.explain.present_model import PastEvictionReport
+from kschedctl.reports.facts.model import QuotedRecord, WorkloadFacts
+from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.follow_up import follow_up_command, object_words
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
@@ -70,9 +72,10 @@ def _explanation(cluster: Cluster, eviction: PastEviction) -> Explanation:
     words = eviction_wording(eviction)
     words = replace(words, evidence=(*words.evidence, *_priority_sentences(cluster, eviction)))
     note = caveat_of(RECENTLY_EVICTED.finding(words, [eviction.pod]), cluster.allowed_caveats)
+    recorded = list(quoted_records(eviction.pod, cluster.records))
     has_owner = eviction.workload.kind != "Pod"
     words, blocked = (
-        _with_workload_state(words, cluster, eviction.workload) if has_owner else _as_lost(words, eviction)
+        _with_workload_state(words, cluster, eviction.workload) if has_owner else _as_lost(words, eviction, recorded)
     )
     report = PastEvictionReport(
         reason=eviction.reason,
@@ -82,6 +85,7 @@ def _explanation(cluster: Cluster, eviction: PastEviction) -> Explanation:
         preemptor=named(eviction.preemptor) if eviction.preemptor else None,
         recovered=not blocked,
         wording=words,
+        recorded=recorded,
         finding=note.code,
     )
     header = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, note))
@@ -100,13 +104,13 @@ def _priority_sentences(cluster: Cluster, eviction: PastEviction) -> list[str]:
     return [f"{eviction.preemptor.full_name} has a higher priority ({higher} against {own})."]
 
 
-def _as_lost(words: Wording, eviction: PastEviction) -> tuple[Wording, list[Blocked]]:
+def _as_lost(words: Wording, eviction: PastEviction, recorded: list[QuotedRecord]) -> tuple[Wording, list[Blocked]]:
     """Complete the account of a pod that has no known controller."""
     cause = BlockedCause(code="evicted", text=words.reason, reason=words.reason, names_workload=True)
     evidence = (*words.evidence, "No controller in the input recreates the pod.")
     advice = words.advice or "Create the pod again, if it is still needed"
     return replace(words, evidence=evidence, advice=advice), [
-        Blocked(workload=named(eviction.pod), pods=1, cause=cause)
+        Blocked(workload=named(eviction.pod), pods=1, cause=cause, facts=WorkloadFacts(recorded=recorded))
     ]
 
 

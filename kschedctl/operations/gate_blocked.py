@@ -70,7 +70,7 @@ def blocked_in_scenario(
         if entry.during and entry.stage is Stage.EVICT and entry.workload in unstarted:
             further.setdefault(entry.workload, entry)
     traced = [*blocked_workloads(entries, settled), *blocked_workloads(further.values(), settled)]
-    return reports_with_facts(traced, settled)
+    return reports_with_facts(traced, settled, (pod for outcome in outcomes for pod in outcome.drained_pods))
 
 
 def _with_code_of(outcome: ExpectationResult, entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedWorkload:

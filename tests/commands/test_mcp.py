@@ -47,6 +47,16 @@ def test_guide_shows_real_results(assistant):
     assert after.items() <= assistant.call("drain", nodes=["a"], changes=before["fixes"][0]["changes"]).items()
 
 
+@pytest.mark.slow
+def test_result_has_each_table_of_facts_once(assistant):
+    write(Path("cluster.yaml"), node("a", cordoned=True), pod("web"))
+    result = assistant.call("explain")
+    (table,) = result["facts"]
+    assert table["workload"] == result["blocked"][0]["workload"]
+    assert [(row["nodes"], row["reasons"][0]["cause"]["code"]) for row in table["nodes"]] == [(["a"], "Cordoned")]
+    assert "facts" not in result["blocked"][0]
+
+
 def test_tools_are_read_only_and_have_plain_argument_types(assistant):
     tools = assistant.portal.call(assistant.client.list_tools).tools
     assert [tool.name for tool in tools] == ["explain", "check", "simulate", "drain", "capacity"]

@@ -1,13 +1,19 @@
 """Every command that reports a blocked workload has its nodes, pods and records, in every format."""
 
+import json
+import re
+from pathlib import Path
+
 import pytest
 
+from tests.gallery import causes as g
 from tests.support import cli
 from tests.support import karpenter as k
 from tests.support import manifests as m
 from tests.support import recorded_states as r
 from tests.support.cases import Case, labeled, patched, web
 from tests.support.check_clusters import app, nodes, running
+from tests.support.input_files import write_list
 from tests.support.screen_laws import hidden_obstacles
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -22,6 +28,11 @@ NODES = [
 ]
 LARGE = web(1, 2000, **FAST)
 PENDING = running(LARGE, "")
+ONE_PER_NODE = [
+    *(labeled(m.node(name), {"pool": "old"}) for name in ("a1", "a2")),
+    m.node("a3"),
+    *running(web(3, 100, **m.one_per_node("web")), "a1", "a2", "a3"),
+]
 COMMANDS = {
     "explain": Case("explain", [*NODES, *PENDING]),
     "check": Case("check", [*NODES, *PENDING]),
@@ -136,3 +147,93 @@ def test_terminating_claim_shows_that_it_is_a_hook():
     spec = m.pod_spec(1, volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
     facts = facts_of(Case("explain", [r.node("a1"), claim, r.pod("solo", on="", spec=spec)]))
     assert [row["message"] for row in facts["recorded"]] == ["helm.sh/hook=pre-upgrade"]
+
+
+def test_only_reasons_to_keep_a_node_are_left_out_for_its_pods():
+    node = r.node("a1")
+    events = [r.event(node, reason, reason) for reason in ("DisruptionBlocked", "Unconsolidatable", "TaskBlocked")]
+    facts = facts_of(Case("explain", [node, r.pod("solo", waiting="ImagePullBackOff"), *events]))
+    assert [row["reason"] for row in facts["recorded"] if row["object"]["kind"] == "Node"] == ["TaskBlocked"]
+
+
+def scenario(name, **fields):
+    Path(f"{name}.json").write_text(json.dumps(m.manifest("kschedctl.dev/v1alpha1", "Scenario", name, **fields)))
+    return f"{name}.json"
+
+
+@pytest.mark.parametrize("min_available", [2, 3])
+def test_gate_has_the_same_evictions_as_a_drain(min_available):
+    cluster = [*ONE_PER_NODE, m.pdb("web", minAvailable=min_available)]
+    path = scenario("drain", expectations={"drainable": {"nodes": "pool=old", "together": True}})
+    expected = facts_of(Case("drain a1 a2", cluster))["evictions"]
+    assert len(expected) == min_available - 1
+    assert facts_of(Case(f"gate {path}", cluster))["evictions"] == expected
+
+
+def test_gate_names_the_pool_of_many_nodes():
+    case = Case("gate", [labeled(m.node(f"ip-10-0-7-{i}"), {"pool": "general"}) for i in range(9)], [LARGE])
+    facts_of(case)
+    assert "9 in pool general" in screen_of(case)
+
+
+def test_screen_has_the_refusals_of_every_report():
+    pods = [r.pod(key, on="", spec=m.pod_spec(1, nodeSelector={key: "yes"})) for key in ("fast", "large")]
+    case = Case("explain --autoscale", k.cluster(k.pool(), *pods))
+    facts_of(case)
+    assert {"fast", "large"} <= set(re.findall(r"\w+", screen_of(case).partition("NEW NODES")[2]))
+
+
+@pytest.mark.slow
+def test_gate_has_the_refusals_of_every_scenario():
+    for key in ("fast", "large"):
+        write_list(f"{key}-web.json", [web(nodeSelector={key: "yes"})])
+        scenario(key, manifests=[f"{key}-web.json"], autoscale=True, expectations={"schedulable": "all"})
+    case = Case("gate fast.json large.json", k.cluster(k.pool()))
+    facts_of(case)
+    assert 'in scenario "large":' in screen_of(case).partition("NEW NODES")[2]
+
+
+@pytest.mark.parametrize(("limit", "code", "label"), [(8, "limit", "None:"), (10, "unknown", "Unknown:")])
+def test_limit_is_no_refusal_while_a_smaller_type_may_exist(limit, code, label):
+    case = Case("explain --autoscale", k.cluster(k.pool(limits={"cpu": limit})), [k.web()])
+    assert k.reason(case.run("--no-fixes").report).startswith(code)
+    assert label in screen_of(case)
+
+
+@pytest.mark.parametrize("backoff_limit", [0, 1])
+def test_job_that_fails_with_its_node_is_named_and_does_not_move(backoff_limit):
+    job = patched(r.job("run", active=1), spec={"backoffLimit": backoff_limit})
+    report = Case(
+        "drain a", [*k.managed("a", "a"), *k.managed("b", "b"), k.pool(), job, r.pod("run-1", job, "a")]
+    ).report()
+    outcome = report["pods"][0]["placedOn"], report["scaleDown"][0]["failingJobs"]
+    assert outcome == (("b", []) if backoff_limit else (None, ["shop/run"]))
+
+
+@pytest.mark.parametrize("owner", ["run", "other"])
+def test_failed_job_names_only_its_own_evicted_pod(owner):
+    jobs = {
+        name: r.job(name, conditions=[r.condition("Failed", "True", "BackoffLimitExceeded")])
+        for name in ("run", "other")
+    }
+    pod = patched(r.pod("victim", jobs[owner], phase="Failed"), status={"reason": "Evicted"})
+    report = Case("explain job/run -n shop", [r.node("a1"), *jobs.values(), pod]).report()
+    assert ("victim" in report["blocked"][0]["cause"]["evidence"][0]) == (owner == "run")
+
+
+def test_headline_of_a_stalled_drain_names_the_workload():
+    replicas = running(web(3, 100, **m.one_per_node("web")), "a1", "a2", "")
+    case = Case("drain a1", [m.node("a1"), m.node("a2"), *replicas, m.pdb("web", maxUnavailable=1)])
+    assert case.run("--no-fixes").report["blocked"][0]["stage"] == "evict"
+    assert "shop/web" in screen_of(case, "-q")
+
+
+@pytest.mark.parametrize(("driver", "is_uncertain"), [("ebs.csi.aws.com", True), ("efs.csi.aws.com", False)])
+def test_installing_the_driver_of_an_in_tree_volume_puts_the_no_in_doubt(driver, is_uncertain):
+    migrated = {"annotations": {"storage.alpha.kubernetes.io/migrated-plugins": "kubernetes.io/aws-ebs"}}
+    csi_node = patched(m.manifest("storage.k8s.io/v1", "CSINode", "a1"), metadata=migrated)
+    volume = patched(g.VOLUME, spec={"csi": None, "awsElasticBlockStore": {"volumeID": "vol-1"}})
+    cluster = [m.node("a1"), csi_node, volume, g.BOUND_CLAIM, g.STORAGE_CLASS]
+    release = [g.DATABASE, m.manifest("storage.k8s.io/v1", "CSIDriver", driver)]
+    findings = Case("simulate", cluster, release).run("--no-fixes").report["findings"]
+    assert (("csi-driver-absent", "unknown") in {(each["code"], each["weight"]) for each in findings}) == is_uncertain

@@ -12,7 +12,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_location
 from kschedctl.reports.diagnostic.findings import advised_step, finding_statement
 from kschedctl.reports.diagnostic.model import NextStep, Statement
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name, waits_for_own_pod
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
 from kschedctl.reports.sentences import join_names
@@ -144,7 +144,7 @@ def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
 
 def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: dict[str, Caveat]) -> StatedCause:
     """Word the cause of some workloads. Its figures are those of the first one that waits for no other."""
-    group = sorted(group, key=lambda entry: entry.root is not None)
+    group = sorted(group, key=lambda entry: entry.root is not None and not waits_for_own_pod(entry))
     first = group[0]
     cause = _root_cause(first)
     if first.root is not None:

@@ -47,6 +47,16 @@ def predicted_state(entry: Blocked) -> str:
     return f"{name} {_PREDICATES[entry.stage]}"
 
 
+def waits_for_own_pod(entry: Blocked) -> bool:
+    """Return whether an eviction waits for another pod of the same workload."""
+    return entry.stage == "evict" and entry.root is not None and entry.root.workload == entry.workload
+
+
+def blocked_drain_state(failure: str, entry: Blocked) -> str:
+    """Name the workload after a drain's `failure`, if the reason that follows calls it "it"."""
+    return f"{failure} because of {short_name(entry.workload)}" if waits_for_own_pod(entry) else failure
+
+
 def counts_all_pods(cluster: ClusterSummary) -> bool:
     """Return whether a sum over pods is a fact: no change is simulated, and nothing suggests that pods are missing."""
     doubts = {caveat.code for caveat in cluster.caveats if caveat.is_open}
@@ -104,6 +114,7 @@ class Answer(Struct, frozen=True, kw_only=True):
         caveats: The findings of the checks.
         fixes: The fixes to show, the preferred one first.
         cluster: The cluster that printed commands must refer to.
+        other_clusters: Those of further reports, each after the name of its scenario, which may be empty.
         lists_all_fixes: Whether the user has asked for every fix, including the disruptive ones.
     """
 
@@ -112,6 +123,7 @@ class Answer(Struct, frozen=True, kw_only=True):
     caveats: Sequence[Caveat] = ()
     fixes: Sequence[FixReport] = ()
     cluster: ClusterSummary | None = None
+    other_clusters: Sequence[tuple[str, ClusterSummary]] = ()
     lists_all_fixes: bool = False
 
     @property

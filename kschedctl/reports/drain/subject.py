@@ -12,7 +12,7 @@ from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.diagnostic.model import NextStep, StepAction
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
@@ -91,7 +91,7 @@ def _state(report: Drain, entry: Blocked) -> str:
     if entry.stage == "evict":
         own_pods = (pod for pod in report.pods if named_workload(pod.workload) == entry.workload)
         nodes = sorted({pod.node for pod in own_pods if pod.wave is None}) or report.nodes
-        return f"{sentences.leading_nodes(nodes)} cannot be drained"
+        return blocked_drain_state(f"{sentences.leading_nodes(nodes)} cannot be drained", entry)
     # A new workload may be blocked with or without the drain.
     displaced = {*(pod.workload for pod in report.pods), *(victim.workload for victim in report.evictions)}
     if entry.workload in map(named_workload, displaced) and (outcome := sentences.workload_outcome(entry)):
@@ -112,6 +112,8 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
     stated_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in stated}
     if pdbs := [pdb for pdb in report.deadlocks if stated_pods.isdisjoint(pdb.pods)]:
         yield _stalled_pdbs_text(report, pdbs, entries)
+    if report.deadlocks and not report.upgrade and (cordoned := _cordoned_nodes(entries))[1:]:
+        yield f"Replacement pods cannot use {nodes_phrase(cordoned)}, which are cordoned at the same time."
     leaves_no_node = not (report.upgrade or report.changes) and len(report.nodes) == report.cluster.nodes
     if report.pending and leaves_no_node and not report.passes_with:
         yield "No other node is left, so the pending pods return only after kubectl uncordon."
@@ -121,6 +123,13 @@ def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
         pods = join_names([waiting.pod for waiting in report.waits_for_removal], 2)
         nodes = "nodes are" if report.nodes[1:] else "node is"
         yield f"The drain finishes, but {pods} must wait until the {nodes} deleted or uncordoned."
+
+
+def _cordoned_nodes(entries: Sequence[Blocked]) -> list[str]:
+    """Return the cordoned nodes, if a blocked pod would otherwise fit on one of them."""
+    rows = (row for entry in entries if entry.facts for row in entry.facts.nodes)
+    cordoned = [row for row in rows if any(each.cause.code == CauseCode.CORDONED for each in row.reasons)]
+    return [] if all(row.reasons[1:] for row in cordoned) else sorted({node for row in cordoned for node in row.nodes})
 
 
 def _stalled_pdbs_text(report: Drain, pdbs: Sequence[HeldByBudget], entries: Sequence[Blocked]) -> str:

@@ -29,7 +29,7 @@ from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
-from kschedctl.reports.explain.screen_tables import nodes_table, scores_table, screen_blocks
+from kschedctl.reports.explain.screen_tables import eviction_tables, nodes_table, scores_table, screen_blocks
 from kschedctl.reports.explain.shortfalls import shortfall_rows
 from kschedctl.reports.explain.subject import explain_answer, explain_subject, without_stated_finding
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
@@ -124,7 +124,7 @@ def document(
         screen_blocks=list(screen_blocks(report, registry)),
     )
     if report.shortfall or report.not_started or report.eviction or report.has_only_state or is_held(report.kueue):
-        details = list[Block]([FactList.from_pairs(_state_rows(report))])
+        details = list[Block]([FactList.from_pairs(_state_rows(report)), *eviction_tables(report, is_screen=False)])
     else:
         details = list(_blocks(report, group, registry))
         report_document = replace(
@@ -136,8 +136,8 @@ def document(
     answer = without_stated_finding(explain_answer(report), report)
     report_document = with_diagnostic(report_document, explain_subject(report), answer, context)
     if report.stories:
-        # --node asks for more than a screen, and each node's section has its fixes.
-        return replace(without_steps(report_document), screen_blocks=None)
+        # --node asks for more than a screen, and each node's section has its fixes. Those are for a new pod.
+        return replace(report_document if report.own_failure else without_steps(report_document), screen_blocks=None)
     return report_document
 
 

@@ -32,6 +32,7 @@ def merged_diagnosis(parts: Sequence[tuple[ScreenSubject, Answer]]) -> tuple[Scr
         first_answer,
         simulated=worst_answer(answer.simulated for _, answer in parts),
         blocked=list(entries.values()),
+        other_clusters=[("", answer.cluster) for _, answer in parts[1:] if answer.cluster],
         caveats=list(dict.fromkeys(caveat for _, answer in parts for caveat in answer.caveats)),
     )
 

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked_by import BlockedBy
+from kschedctl.reports.facts.model import QuotedRecord
 from kschedctl.reports.model import BlockedCause
 from kschedctl.reports.suggest.fixes import FixReport
 
@@ -84,4 +85,5 @@ class PastEvictionReport(ReportObject, frozen=True, kw_only=True):
     preemptor: Annotated[NamedObject | None, doc("The workload that took its place, if known.")]
     recovered: Annotated[bool, doc("False if nothing recreates the pod, or if its workload is stuck now.")]
     wording: Annotated[Wording, doc("What happened, in words.")]
+    recorded: Annotated[list[QuotedRecord], doc("What the cluster says about the pod and its node.")] = []
     finding: _FindingCode = ""

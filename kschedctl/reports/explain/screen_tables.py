@@ -16,7 +16,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
-from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes, without_daemon_set_pin
+from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
 from kschedctl.reports.output_media import (
     OutputMedium,
@@ -34,6 +34,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
         return
     if report.scheduled and report.verdict != "no" and report.group is None and report.replicas is None:
         yield from all_replicas_blocks(report.pod, report.cluster)
+    yield from eviction_tables(report, is_screen=True)
     yield from kueue_blocks(report.kueue, is_brief=True)
     if is_held(report.kueue):
         return
@@ -56,12 +57,19 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
         yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
 
 
+def eviction_tables(report: Explanation, *, is_screen: bool) -> Iterator[Table]:
+    """Tabulate the records around an evicted pod. A screen needs no table for the eviction alone."""
+    if (eviction := report.eviction) and eviction.recorded[1 if is_screen else 0 :]:
+        from kschedctl.reports.facts.records import records_table  # few reports need it
+
+        yield records_table(eviction.recorded, (), is_screen=is_screen)
+
+
 def nodes_table(report: Explanation) -> FilterTable:
     """Tabulate why nodes are filtered out."""
     title = "why not for a new pod" if _is_additional_pod(report) else "why not"
     owner = report.pod.workload or report.pod.owner
-    reasons = without_daemon_set_pin(report.reasons) if owner and owner.kind == "DaemonSet" else report.reasons
-    return filter_table(title, rejecting_nodes(reasons, () if report.feasible else None))
+    return filter_table(title, rejecting_nodes(report.reasons, () if report.feasible else None, owner))
 
 
 def _is_additional_pod(report: Explanation) -> bool:

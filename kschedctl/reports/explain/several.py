@@ -14,7 +14,7 @@ from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
-from kschedctl.reports.document import Block, DocumentContext, Headline, MediaSpecificBlock, ReportDocument
+from kschedctl.reports.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_slow_to_start, not_started_table, starting_activity
@@ -31,7 +31,6 @@ from kschedctl.reports.header import header_line
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import NON_DEFAULT_MEDIA
 from kschedctl.reports.sentences import schedulable_count_text, together_block
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
@@ -280,10 +279,9 @@ def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: Doc
     """Return the tables for the only cause. Several causes need those rows for themselves."""
     bound = [report for report in reports if report.not_started and not report.not_started.starting]
     if reports[0].not_started and bound[1:]:
-        # On a screen, the facts already have the pods of a single workload.
+        # The facts already have the pods of a single workload.
         is_covered = len({entry.workload for entry in answer.blocked}) == 1 and all(each.shortfall for each in bound)
-        table = not_started_table(bound)
-        return [MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: table) if is_covered else table]
+        return [] if is_covered else [not_started_table(bound)]
     if len(set(map(cause_key, answer.blocked))) > 1:
         return []
     return list(screen_blocks(reports[0], context.registry or IN_TREE))

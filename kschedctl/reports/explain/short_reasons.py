@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.reports.model import PodSummary
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.model import PodSummary, WorkloadSummary
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 _MAX_WIDTH: Final = 46
@@ -41,7 +42,7 @@ def short_text(text: str, cause: Cause, pod: PodSummary | None = None) -> str:
     """Return a reason's text if that fits on a row, or else its title."""
     if cause.code == CauseCode.UNTOLERATED_TAINT and cause.key in _TAINT_TITLES:
         return _TAINT_TITLES[cause.key]
-    if pod and is_daemon_set_pin(cause, pod):
+    if pod and is_daemon_set_pin(cause, pod.workload or pod.owner):
         return "The pod is pinned to another node"
     title = _TITLES.get(cause.code, "")
     domain = cause.key.rpartition("/")[2].replace("hostname", "node")
@@ -52,7 +53,6 @@ def short_text(text: str, cause: Cause, pod: PodSummary | None = None) -> str:
     return title.format(**fields, here="on this node" if domain == "node" else f"in this {domain}")
 
 
-def is_daemon_set_pin(cause: Cause, pod: PodSummary) -> bool:
+def is_daemon_set_pin(cause: Cause, owner: NamedObject | WorkloadSummary | None) -> bool:
     """Return whether a cause is the node affinity with which a DaemonSet ties each of its pods to one node."""
-    owner = pod.workload or pod.owner
     return owner is not None and owner.kind == "DaemonSet" and cause == Cause(CauseCode.NODE_AFFINITY)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -24,12 +25,12 @@ from kschedctl.reports.facts.model import (
     RejectingNodes,
     WorkloadFacts,
 )
-from kschedctl.reports.facts.nodes import rejecting_nodes, without_daemon_set_pin
+from kschedctl.reports.facts.nodes import rejecting_nodes
 from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, revision_differences, zones_of
 from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.model import Blocked
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.simulation.controllers.node_drainer import DrainAction
+from kschedctl.simulation.controllers.node_drainer import DrainAction, PodOnDrainedNode
 from kschedctl.simulation.records import MAX_AGE, Records
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -45,15 +46,26 @@ _MAX_WORKLOADS: Final = 100
 """A list can have thousands of entries, because each bare pod is a workload."""
 
 
-def reports_with_facts(entries: Iterable[BlockedWorkload], cluster: BlockedCluster) -> list[Blocked]:
-    """Word the entries that `blocked_workloads` has returned, and add their facts."""
+def reports_with_facts(
+    entries: Iterable[BlockedWorkload], cluster: BlockedCluster, drained_pods: Iterable[PodOnDrainedNode] = ()
+) -> list[Blocked]:
+    """Word the entries that `blocked_workloads` has returned, and add their facts.
+
+    `drained_pods` are those of drains that were tried after the cluster's own simulation.
+    """
+    if isinstance(cluster.result, DrainSimulation):
+        drained_pods = cluster.result.pods
+    kept_pods = {pod.pod.full_name: pod for pod in drained_pods if not pod.wave}
+    kept = group_pairs((pod.workload, pod) for pod in kept_pods.values())
     return [
-        replace(blocked_report(entry), facts=_facts(entry, cluster) if index < _MAX_WORKLOADS else None)
+        replace(blocked_report(entry), facts=_facts(entry, cluster, kept) if index < _MAX_WORKLOADS else None)
         for index, entry in enumerate(entries)
     ]
 
 
-def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
+def _facts(
+    entry: BlockedWorkload, cluster: BlockedCluster, kept: dict[WorkloadKey, list[PodOnDrainedNode]]
+) -> WorkloadFacts:
     """Return the facts of a workload, and of the one at the end of its chain, whose cause the headline gives."""
     store = cluster.records.store
     root = entry.chain.root if entry.chain else entry
@@ -62,8 +74,8 @@ def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
     present = [_present_facts(key, cluster.records) for key in keys]
     pods = [row for facts in present for row in facts.pods]
     if entry.pod and any(reason.cause.code == CauseCode.SPREAD_SKEW for reason in entry.reasons):
-        pods += pods_in_same_spread(entry.workload, entry.pod, store)
-    drain = cluster.result if entry.stage is Stage.EVICT else None
+        pods += (row for row in pods_in_same_spread(entry.pod, store) if row.workload != named(entry.workload))
+    is_drain = entry.during in ("drain", "upgrade") or isinstance(cluster.result, DrainSimulation)
     return WorkloadFacts(
         nodes_for=None if rejected.workload == entry.workload else named(rejected.workload),
         nodes=list(_nodes(rejected, cluster)),
@@ -72,7 +84,7 @@ def _facts(entry: BlockedWorkload, cluster: BlockedCluster) -> WorkloadFacts:
         else [],
         pods=pods,
         differences=present[0].differences,
-        evictions=list(_evictions(entry.workload, drain)) if isinstance(drain, DrainSimulation) else [],
+        evictions=list(_evictions(kept.get(entry.workload, ()))) if is_drain else [],
         recorded=list(dict.fromkeys(row for facts in reversed(present) for row in facts.recorded)),
     )
 
@@ -92,23 +104,28 @@ def _present_facts(key: WorkloadKey, records: Records) -> WorkloadFacts:
 def _nodes(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[RejectingNodes]:
     rejection = entry.cause if isinstance(entry.cause, FilterRejection) else None
     reasons = entry.reasons or (rejection.reasons if rejection else ())
-    if entry.workload.kind == "DaemonSet":
-        reasons = without_daemon_set_pin(reasons)
     table = cluster.session.cluster.nodes
-    for row in rejecting_nodes(reasons, rejection.narrowing.nodes if rejection else None):
+    for row in rejecting_nodes(reasons, rejection.narrowing.nodes if rejection else None, named(entry.workload)):
         nodes = (table.objects[table.row_of[name]] if name in table.row_of else None for name in row.nodes)
         yield replace(row, zones=zones_of(nodes))
 
 
-def _nodes_under_way(pod: Pod, records: Records) -> Iterator[NodeUnderWay]:
-    store = records.store
-    for claim in sorted(store.all(NodeClaim), key=lambda claim: claim.name):
+def _recent_launches(records: Records) -> Iterator[tuple[NodeClaim, LaunchState | None]]:
+    """Yield the NodeClaims that are new or not initialized. The initialized ones have no state."""
+    for claim in sorted(records.store.all(NodeClaim), key=lambda claim: claim.name):
         reached = {condition.type for condition in claim.status.conditions if condition.status == "True"}
         state = next((state for condition, state in _STATE_BEFORE.items() if condition not in reached), None)
         if "Initialized" in reached or not claim.status.conditions:
             state = None
-        if claim.is_deleting or (state is None and records.is_older(MAX_AGE, claim.metadata.creation_timestamp)):
-            continue
+        if not claim.is_deleting and (state or not records.is_older(MAX_AGE, claim.metadata.creation_timestamp)):
+            yield claim, state
+
+
+def _nodes_under_way(pod: Pod, records: Records) -> Iterator[NodeUnderWay]:
+    store = records.store
+    if _recent_launches not in store.shared_cache:
+        store.shared_cache[_recent_launches] = list(_recent_launches(records))
+    for claim, state in store.shared_cache[_recent_launches]:
         node = store.find(Node, claim.status.node_name)
         taints = {
             taint.key
@@ -130,10 +147,8 @@ def _nodes_under_way(pod: Pod, records: Records) -> Iterator[NodeUnderWay]:
             )
 
 
-def _evictions(key: WorkloadKey, drain: DrainSimulation) -> Iterator[EvictionObstacles]:
-    for pod in drain.pods:
-        if pod.workload != key or pod.wave:
-            continue
+def _evictions(kept_pods: Iterable[PodOnDrainedNode]) -> Iterator[EvictionObstacles]:
+    for pod in kept_pods:
         if pod.blocking_pdbs[1:]:
             obstacles = [f"Several PDBs select it: {', '.join(pdb.name for pdb in pod.blocking_pdbs)}"]
         else:

@@ -8,18 +8,25 @@ from typing import Final
 from kschedctl.causes.reasons import ReasonGroup, narrow, rejected_nodes
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.document import FilterTable, NodesRow, ReasonsForPods
 from kschedctl.reports.explain.rejection_reasons import natural_key
-from kschedctl.reports.explain.short_reasons import short_text
+from kschedctl.reports.explain.short_reasons import is_daemon_set_pin, short_text
 from kschedctl.reports.facts.model import ComparedReason, NodeStanding, RejectingNodes
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.reports.model import WorkloadSummary
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
-_DAEMON_SET_PIN: Final = Cause(CauseCode.NODE_AFFINITY)
 _MAX_TAINTS: Final = 4
 
 
-def rejecting_nodes(reasons: Sequence[ReasonGroup], own_nodes: Collection[str] | None = None) -> list[RejectingNodes]:
+def rejecting_nodes(
+    reasons: Sequence[ReasonGroup],
+    own_nodes: Collection[str] | None = None,
+    owner: NamedObject | WorkloadSummary | None = None,
+) -> list[RejectingNodes]:
     """Group nodes by their reasons. By default, the reasons alone decide which nodes are the pod's own."""
+    # The pod of a DaemonSet was never meant for the other nodes.
+    reasons = [reason for reason in reasons if not is_daemon_set_pin(reason.cause, owner)] or reasons
     own = set(narrow(reasons).nodes if own_nodes is None else own_nodes)
     taints = [reason for reason in reasons if reason.is_lasting_taint and not own.issuperset(reason.nodes)]
     reserved = rejected_nodes(taints) - own
@@ -42,11 +49,6 @@ def rejecting_nodes(reasons: Sequence[ReasonGroup], own_nodes: Collection[str] |
 def _row(nodes: list[str], standing: NodeStanding, reasons: Sequence[ReasonGroup]) -> RejectingNodes:
     compared = [ComparedReason(reason.comparisons.get(nodes[0], reason.text), reason.cause) for reason in reasons]
     return RejectingNodes(nodes=nodes, count=len(nodes), standing=standing, reasons=compared)
-
-
-def without_daemon_set_pin(reasons: Sequence[ReasonGroup]) -> Sequence[ReasonGroup]:
-    """Keep the reasons of a DaemonSet pod's own node, since the pod was never meant for the others."""
-    return [reason for reason in reasons if reason.cause != _DAEMON_SET_PIN] or reasons
 
 
 def filter_table(title: str, rows: Sequence[RejectingNodes], workload: str = "") -> FilterTable:

@@ -32,18 +32,25 @@ def pods_by_state(key: WorkloadKey, store: Store) -> list[PodsInState]:
     return _rows(key, store.descendant_pods(key, finished=key.kind in ("Job", "Pod")), store)
 
 
-def pods_in_same_spread(key: WorkloadKey, pod: Pod, store: Store) -> Iterator[PodsInState]:
-    """Yield the pods of other workloads that a pod's DoNotSchedule constraints count."""
-    counted = {
-        other.name: other
+def pods_in_same_spread(pod: Pod, store: Store) -> list[PodsInState]:
+    """Return the pods that a pod's DoNotSchedule constraints count. Workloads that share a rule share the result."""
+    selectors = tuple(
+        lenient_selector(rule.label_selector)
         for rule in pod.spec.topology_spread_constraints
         if rule.when_unsatisfiable == "DoNotSchedule" and rule.label_selector
-        for other in store.pods_matching(pod.namespace, lenient_selector(rule.label_selector))
-        if other.spec.node_name and not (other.is_terminating or other.is_terminal)
-    }
-    for owner, pods in sorted(group_pairs((store.workload_of(other), other) for other in counted.values()).items()):
-        if owner != key:
-            yield from _rows(owner, pods, store)
+    )
+    cache: dict[object, list[PodsInState]] = store.shared_cache.setdefault(pods_in_same_spread, {})
+    key = pod.namespace, selectors
+    if key not in cache:
+        counted = {
+            other.name: other
+            for selector in selectors
+            for other in store.pods_matching(pod.namespace, selector)
+            if other.spec.node_name and not other.is_terminating
+        }
+        by_owner = group_pairs((store.workload_of(other), other) for other in counted.values())
+        cache[key] = [row for owner, pods in sorted(by_owner.items()) for row in _rows(owner, pods, store)]
+    return cache[key]
 
 
 def _rows(key: WorkloadKey, pods: Sequence[Pod], store: Store) -> list[PodsInState]:

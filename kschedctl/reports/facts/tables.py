@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -72,19 +72,27 @@ def _evictions_table(entries: Sequence[Blocked]) -> Table:
 def _new_nodes_table(entry: Blocked, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
     """Tabulate the nodes under way, and each refusal by an autoscaler. Those for other workloads come last."""
     pairs = [(node.pool, _under_way_text(node)) for node in facts.under_way]
-    scale_up = answer.cluster.scale_up if answer.cluster else None
-    workload = title_of(entry.workload)
-    for group in sorted(scale_up.no_node if scale_up else (), key=lambda group: workload not in group.workloads):
-        scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
-        for reason in group.reasons:
-            outcome = "Unknown" if reason.code == "unknown" and not reason.limits else "None"
-            pairs.append((reason.pool or "<all>", f"{outcome}{scope}: {reason.message}"))
+    pairs += _refusals(title_of(entry.workload), answer)
     rows = [
         Row([NodeNames.from_names(pools), clipped_message(text) if is_screen else text])
         for text, pools in group_pairs((text, pool) for pool, text in pairs).items()
     ]
     columns = [Column("pool", CellKind.NAMES), Column("new nodes from the autoscaler")]
     return Table(columns, rows, "autoscaler result", FACT_ROW_LIMITS)
+
+
+def _refusals(workload: str, answer: Answer) -> Iterable[tuple[str, str]]:
+    """Return each pool's distinct answers, with the first workload and scenario to get each."""
+    refusals: dict[tuple[str | None, str], tuple[str, str]] = {}
+    for scenario, cluster in [("", answer.cluster), *answer.other_clusters]:
+        groups = cluster.scale_up.no_node if cluster and cluster.scale_up else []
+        for group in sorted(groups, key=lambda group: workload not in group.workloads):
+            scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
+            scope += scenario and f' in scenario "{scenario}"'
+            for reason in group.reasons:
+                text = f"{'Unknown' if reason.code == 'unknown' else 'None'}{scope}: {reason.message}"
+                refusals.setdefault((reason.pool, reason.message), (reason.pool or "<all>", text))
+    return refusals.values()
 
 
 def _under_way_text(node: NodeUnderWay) -> str:

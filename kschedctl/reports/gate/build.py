@@ -131,6 +131,7 @@ def scenario_report(
         expectations=list(verdict.expectations),
         simulation=simulation.brief(),
         nodes=[node.name for node in simulation.rooms],
+        node_pools={node.name: node.pool for node in simulation.rooms if node.pool},
         passes_with_autoscaling=diagnosis.passes_with_autoscaling,
         unchanged=not (scenario.manifests or simulation.changes),
         has_base=has_base,

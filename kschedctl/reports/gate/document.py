@@ -51,10 +51,11 @@ def frame(report: Gate, context: DocumentContext) -> ReportDocument:
     """Return a document without blocks. It names the cluster if all scenarios use the same one."""
     headers = {header_line(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
     changes = {tuple(scenario.simulation.changes) for scenario in report.scenarios if scenario.simulation}
+    pools = {name: scenario.node_pools.get(name) for scenario in report.scenarios for name in scenario.nodes}
     return ReportDocument(
         changes=changes.pop() if len(changes) == 1 else (),
         header_line=headers.pop() if len(headers) == 1 else f"kube-scheduler {report.scheduler.version}",
-        nodes=list(map(NamedNode, sorted({name for scenario in report.scenarios for name in scenario.nodes}))),
+        nodes=[NamedNode(name, pools[name]) for name in sorted(pools)],
         build_charts=lambda: build_charts(report),
         key_figures=gate_key_figures(report),
     )

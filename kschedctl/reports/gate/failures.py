@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, format_names, nodes_phrase
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.model import NextStep, Statement
-from kschedctl.reports.diagnostic.subject import predicted_state, short_name
+from kschedctl.reports.diagnostic.subject import blocked_drain_state, predicted_state, short_name
 from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
 from kschedctl.reports.model import Blocked
@@ -78,7 +78,7 @@ def workload_state(scenario: ScenarioResult, entry: Blocked) -> str:
     nodes = nodes_phrase(finding.drained)
     action = f"{'upgrading' if entry.during == 'upgrade' else 'draining'} {nodes}"
     if entry.stage == "evict":
-        return f"{action} would be blocked"
+        return blocked_drain_state(f"{action} would be blocked", entry)
     return (
         f"{action} would leave {pods_phrase(entry)} pending"
         if entry.stage == "schedule"

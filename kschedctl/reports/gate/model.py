@@ -218,6 +218,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     expectations: Annotated[list[Expectation], doc("The expectations.")]
     simulation: Annotated[Simulation | None, doc("The simulation result. Null if it could not be run.")]
     nodes: Annotated[list[str], doc("Names of the simulated nodes.")] = []
+    node_pools: Annotated[dict[str, str], doc("The pool of each of them that has one.")] = {}
     allowed_caveats: Annotated[list[str], doc("Ids of the caveats that the scenario accepts.")] = []
     passes_with_autoscaling: Annotated[
         bool | None,

@@ -46,6 +46,7 @@ def with_gate_diagnostic(
         caveats=[caveat for scenario in scenarios for caveat in _caveats(scenario, in_repository=in_repository)],
         fixes=_fixes(report),
         cluster=next(iter(clusters), None),
+        other_clusters=[(each.name, each.simulation.cluster) for each in report.failed if each.simulation][1:],
     )
     subject = _subject(report, scenarios, in_repository=in_repository)
     if _drain_leaves_pods_pending(scenarios[0]) and (doubt := next(filter(_can_be_bypassed, answer.caveats), None)):

@@ -14,7 +14,13 @@ from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
-from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, counts_all_pods
+from kschedctl.reports.diagnostic.subject import (
+    VERSION_DOUBTS,
+    Answer,
+    ScreenSubject,
+    blocked_drain_state,
+    counts_all_pods,
+)
 from kschedctl.reports.drain.scale_down import ScaleDownReason
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.drain.sentences import leading_nodes
@@ -139,7 +145,7 @@ def _blocked_drain_subject(report: NodeExplanation) -> ScreenSubject:
 
     def workload_state(entry: Blocked) -> str:
         if entry.stage == "evict":
-            return failure
+            return blocked_drain_state(failure, entry)
         is_headline = report.departing and entry == report.drain.blocked_workloads[0]
         return f"{failure}, and {subject.state(entry)}" if is_headline else subject.state(entry)
 
@@ -160,6 +166,8 @@ def _drain_failure(report: NodeExplanation, subject: ScreenSubject) -> tuple[str
 def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> ScreenSubject:
     """Give the cause and the steps of `drain`, although nothing has tried to drain the node yet."""
     drained = _blocked_drain_subject(report)
+    # The only disruptive step that a drain has of its own is to force it.
+    drained = replace(drained, steps=[step for step in drained.steps if not step.is_disruptive])
     headline, diagnostic = _drain_failure(report, drained)
     # The drain's cause already names these.
     stated = ("pdb", "several-pdbs", "bare-pod")
@@ -175,17 +183,15 @@ def _with_blocked_drain(subject: ScreenSubject, report: NodeExplanation) -> Scre
         result=headline,
         evidence=evidence,
         warnings=[*drained.warnings, *subject.warnings],
-        steps=list(filter(None, map(_sparing_node, diagnostic.steps))),
+        steps=list(map(_sparing_node, diagnostic.steps)),
         minor_doubts=[*VERSION_DOUBTS, *PARTIAL_INPUT],
         failures=[replace(cause, step=cause.step and _sparing_node(cause.step)) for cause in diagnostic.other_causes],
         is_qualified=True,
     )
 
 
-def _sparing_node(step: NextStep) -> NextStep | None:
-    """Leave out a forced drain, and the commands of a disruptive step, since no one has asked to drain this node."""
-    if any(command.startswith("kubectl drain") for action in step.actions for command in action.commands):
-        return None
+def _sparing_node(step: NextStep) -> NextStep:
+    """Leave out the commands of a disruptive step, since no one has asked to drain this node."""
     return replace(step, is_withheld=step.is_disruptive)
 
 

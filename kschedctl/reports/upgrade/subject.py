@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
-from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state
+from kschedctl.reports.diagnostic.subject import ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.sentences import leading_nodes, workload_outcome
 from kschedctl.reports.model import Blocked
@@ -50,7 +50,7 @@ def _stop(upgrade: UpgradeReport) -> str:
 
 def _state(upgrade: UpgradeReport, entry: Blocked) -> str:
     if entry.stage == "evict":
-        return _stop(upgrade)
+        return blocked_drain_state(_stop(upgrade), entry)
     outcome = workload_outcome(entry)
     return f"The upgrade {outcome}" if outcome else predicted_state(entry)
 

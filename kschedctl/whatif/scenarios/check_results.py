@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.wording import Wording
+from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
@@ -112,6 +113,7 @@ class ExpectationResult(Struct, frozen=True):
         excused: The violations that the base revision has too, and that are no worse.
         workload: The workload that it is about, if it is about one.
         grown: The growth that it simulated, which has caveats of its own.
+        drained_pods: The pods on the nodes of the first drain that blocks their workload.
     """
 
     rule: ExpectationRule
@@ -126,6 +128,7 @@ class ExpectationResult(Struct, frozen=True):
     excused: tuple[Violation, ...] = ()
     workload: WorkloadKey | None = None
     grown: GrowthTrial | None = None
+    drained_pods: tuple[PodOnDrainedNode, ...] = ()
 
     @property
     def passed(self) -> bool:
