@@ -80,7 +80,12 @@ class Confirmation:
         steps = list(self.blocked.own_steps)
         if self._has_stuck_rollout and (no_surge := self._no_surge_step()):
             steps.append(no_surge)
-        single_step_fixes = [CandidateFix((step,), verification=placed_on([step.fits_on])) for step in steps]
+        single_step_fixes = [
+            CandidateFix(
+                (step,), verification=placed_on([step.fits_on]), is_from_cause=step.kind is not FixKind.AUTOSCALE
+            )
+            for step in steps
+        ]
         return [*(self.blocked.group_fixes or ()), *map(self._with_losses, single_step_fixes)]
 
     def _with_losses(self, fix: CandidateFix) -> CandidateFix:

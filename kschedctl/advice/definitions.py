@@ -52,7 +52,7 @@ def change_target(change: Change) -> Reference | None:
     return None
 
 
-def _required_object(change: Change) -> Reference | None:
+def required_object(change: Change) -> Reference | None:
     """Return the object that must exist for a change: its target, or the node that new nodes are copied from."""
     if isinstance(change, AddObject):
         return None
@@ -133,10 +133,10 @@ class Definitions(Struct, frozen=True, dict=True):
     def can_make(self, changes: Sequence[Change]) -> bool:
         """Return whether there are changes, and all the objects and fields that they need exist in the input."""
         for change in changes:
-            required_object = _required_object(change)
-            if required_object is not None and not self.has(required_object):
+            needed = required_object(change)
+            if needed is not None and not self.has(needed):
                 return False
-            if required_object is not None and self._edits_missing_template(change, required_object):
+            if needed is not None and self._edits_missing_template(change, needed):
                 return False
         return bool(changes) and not any(self._removes_unwritten_field(change) for change in changes)
 

@@ -114,6 +114,7 @@ class CandidateFix(Struct, frozen=True):
     cost: float = 0
     verification: Verification = Verification("", ())
     trial_risk: Risk = Risk.SAFE
+    is_from_cause: bool = False
 
     @property
     def text(self) -> str:
@@ -139,6 +140,7 @@ class Fix(Struct, frozen=True):
         cost: The relative effort, which ranks the fixes for one workload.
         verification: Where the pod goes, in a fix for one workload.
         trial_risk: The risk that simulations have shown, such as an evicted pod that stays pending.
+        is_from_cause: Whether the diagnosed cause itself has proposed the first step.
         reach: How much passes with the fix.
         depends_on_order: Whether the fix works only in some orders of events.
         obstacle: Why the fix has failed its test, if it has.
@@ -156,6 +158,7 @@ class Fix(Struct, frozen=True):
     cost: float = 0
     verification: Verification = Verification("", ())
     trial_risk: Risk = Risk.SAFE
+    is_from_cause: bool = False
     reach: FixReach = FixReach.ONE_POD
     depends_on_order: bool = False
     obstacle: Wording | None = None

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.advice.control_plane import changes_or_copies, spared_nodes
 from kschedctl.advice.definitions import change_target
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
@@ -90,6 +91,9 @@ def judged(
     doubt = next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), None)
     if doubt is not None:
         step = replace(step, is_assumed=True, consequence=join_sentences(step.effect, doubt))
+    if helped and all(_uses_control_plane(changes, pod, key, trial) for key, pod in helped.items()):
+        warning = join_sentences("the pods then run on control plane nodes", step.effect)
+        step = replace(step, risk=Risk.DISRUPTIVE, consequence=warning)
     if len(additions) == len(changes):
         return step  # More nodes of a kind that the pod may already use do no harm.
 
@@ -123,6 +127,20 @@ def judged(
 
     consequence = join_sentences(*(clause for _, clause in harms), step.effect)
     return replace(step, harms=frozenset(harm for harm, _ in harms), losses=frozenset(losses), consequence=consequence)
+
+
+def _uses_control_plane(changes: Sequence[Change], pod: Pod, key: WorkloadKey, trial: SimulationResult) -> bool:
+    """Return whether changes open or copy a control plane node for a workload, or leave its pods no other node."""
+    cluster = trial.api_state.loaded
+    if not (spared := spared_nodes(pod, key, cluster)):
+        return False
+    placed = next((task for task in trial.tasks if task.workload == key and task.node in spared), None)
+    if placed is None:
+        return changes_or_copies([change for change in changes if isinstance(change, AddNode)], spared)
+    other_nodes = (node for node in trial.api_state.nodes if node.name not in spared)
+    has_no_other_node = not any(_allows_pod(node, placed.pod) for node in other_nodes)
+    (host,) = _find_nodes(cluster, [placed.node or ""])
+    return changes_or_copies(changes, spared) or has_no_other_node or bool(_untolerated_taints(host, pod))
 
 
 def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:

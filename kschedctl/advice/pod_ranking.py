@@ -1,4 +1,4 @@
-"""Rank the fixes for one pod, and leave out those that add nothing.
+"""Select the candidates for one pod that are worth passing to the search, which ranks them with all other steps.
 
 Suppose that three fixes work: "Uncordon n1", "Uncordon n2", and "Uncordon n1 and lower the cpu request". Only the
 first is worth reporting. The second is the same idea on another node, and the third has a step too many.
@@ -6,7 +6,7 @@ first is worth reporting. The second is the same idea on another node, and the t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -56,38 +56,30 @@ def with_final_cost(fix: CandidateFix, costs: Mapping[str, float]) -> CandidateF
 
 
 def best_fixes(fixes: Iterable[CandidateFix], limits: SearchLimits, costs: Mapping[str, float]) -> list[CandidateFix]:
-    """Return the fixes to report, best first.
+    """Return the best candidates, and those of the cause.
 
     Fixes that leave replicas unscheduled are dropped if some fix that is not disruptive schedules them all.
     """
     ordered = sorted(fixes, key=_fix_rank)
     if costs == COSTS:  # A user who sets the costs gets the order that follows from them.
-        ordered = _with_side_effects_last(ordered)
+        ordered.sort(key=_side_effects)
     complete_fixes = [fix for fix in ordered if not fix.verification.unscheduled_replicas]
     if any(fix.risk is not Risk.DISRUPTIVE for fix in complete_fixes):
         ordered = complete_fixes
     useful_fixes = [fix for fix in ordered if not any(_supersedes(other, fix, limits) for other in complete_fixes)]
-    return useful_fixes[: limits.max_fixes]
+    return [fix for index, fix in enumerate(useful_fixes) if index < limits.max_fixes or fix.is_from_cause]
 
 
-def _with_side_effects_last(fixes: Sequence[CandidateFix]) -> list[CandidateFix]:
-    """Move fixes back that preempt pods, do harm, cause an outage or delete data, however cheap they are."""
-
-    def side_effects(fix: CandidateFix) -> tuple[bool, bool, bool]:
-        is_harmful = gives_way(fix.steps)
-        preempts = fix.steps[0].kind is FixKind.PRIORITY
-        return fix.risk is Risk.DISRUPTIVE, is_harmful, preempts
-
-    ordered = _with_nodes_before_outages(sorted(fixes, key=side_effects))
-    return sorted(ordered, key=lambda fix: FixKind.DATA_LOSS in fix.kinds)
-
-
-def _with_nodes_before_outages(fixes: list[CandidateFix]) -> list[CandidateFix]:
-    """Move the fixes that cause an outage behind the first fix that only adds nodes, if there is one."""
-    for position, fix in enumerate(fixes, start=1):
-        if fix.kinds == [FixKind.NEW_NODE]:
-            return sorted(fixes[:position], key=_causes_outage) + fixes[position:]
-    return fixes
+def _side_effects(fix: CandidateFix) -> tuple[bool, ...]:
+    """Return a sort key that keeps a cheap but harmful candidate from taking the place of a harmless one."""
+    preempts = fix.steps[0].kind is FixKind.PRIORITY
+    return (
+        FixKind.DATA_LOSS in fix.kinds,
+        fix.risk is Risk.DISRUPTIVE,
+        gives_way(fix.steps),
+        preempts,
+        _causes_outage(fix),
+    )
 
 
 def _causes_outage(fix: CandidateFix) -> bool:

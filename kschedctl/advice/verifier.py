@@ -158,7 +158,7 @@ class FixVerifier:
         is_unedited_pending_pod = existing_record is not None and existing_record.pod.source is pod
         if is_unedited_pending_pod:
             # The pod is not created again, so the controllers that intercept new pods do not see it.
-            admitted = session.add_candidate(pod)
+            admitted = session.add_candidate(_with_owner_uids(pod))
             return admitted if isinstance(admitted, PodRecord) else None
         (created,) = NewPods(session).enter([_with_owner_uids(pod)])
         return created if isinstance(created, PodRecord) else None

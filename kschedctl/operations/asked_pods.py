@@ -129,11 +129,13 @@ class AskedPods(Struct, frozen=True, dict=True):
                 changes += [Delete(Reference("Pod", pod.namespace, pod.name).path)] if is_replaced else []
             elif workload is not None and workload.from_cluster:
                 key = WorkloadKey(workload.kind, workload.namespace, workload.name)
-                if isinstance(obj := store.ownership.workload(key), _SCALABLE):
+                if any(not (pod.spec.node_name or pod.is_terminating) for pod in store.descendant_pods(key)):
+                    resumed += [key] if key.kind in _ROLLOUT_KINDS else []  # A pending pod stands for the new one.
+                elif isinstance(obj := store.ownership.workload(key), _SCALABLE):
                     changes.append(Scale(Reference(*key).path, (replica_count(obj) or 0) + 1))
         return SimulationSpec(
             manifests=list(filter(self.applies, self.release.objects)),
-            changes=[ResumeRollouts(tuple(resumed)), *changes],
+            changes=[ResumeRollouts(tuple(dict.fromkeys(resumed))), *changes],
             rollout=self.cluster.rollout,
             count_excess_pods=True,
             measures_slack=self.cluster.options.orders != 1,
@@ -145,32 +147,33 @@ class AskedPods(Struct, frozen=True, dict=True):
         """See `TrialQuestion.find_failures`."""
         if self.simulation.problem(result):
             return FixOutcome([self.simulation])
-        caveats = [*self.cluster.summary.caveats, *self._checks_of_refused(result, inputs.release)]
+        caveats = [*self.cluster.summary.caveats, *self._own_findings(result, inputs.release)]
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
         fits_alone = deletes_old_pods or all(self._fit_alone(inputs))
         return failures_of_checks(caveats, is_blocked=has_gated_manifest(inputs) or not fits_alone)
 
-    def _checks_of_refused(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
-        """Return the findings about the `refused` workloads, because only a check reproduces some refusals."""
-        if not self.refused:
-            return []
-        caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, release))
-        return list(filter(self.is_about_refused, caveats))
+    def _own_findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
+        """Return the findings about the workloads. A check may refuse pods that have a node, or not let them start."""
+        return list(
+            filter(self.is_blocked_by, self.cluster.caveats(SettledCluster(self.cluster.input, result, release)))
+        )
 
-    def is_about_refused(self, caveat: Caveat) -> bool:
-        """Return whether a finding blocks one of the `refused` workloads."""
-        return any(str(key) in caveat.workloads for key in self.refused)
+    def is_blocked_by(self, caveat: Caveat) -> bool:
+        """Return whether a finding blocks one of the workloads."""
+        return not self.workloads.isdisjoint(map(WorkloadKey.parse, caveat.workloads))
 
     def refused_only_on_record(self, result: SimulationResult) -> frozenset[WorkloadKey]:
         """Return the `refused` workloads whose refusal neither the simulation nor a check reproduces.
 
         The simulation creates their pods, which may then lack a node. A fix for that leaves the refusal in place.
         """
+        if not self.refused:
+            return frozenset()
         without_node = {pod.workload for pod in result.unscheduled}
         reasons = ((pod.workload, pod.reason) for pod in result.unscheduled if pod.record is None or pod.blocked)
         reproduced = {workload for workload, reason in reasons if reason and reason.code not in CONSEQUENCES}
         reproduced |= {rollout.workload for rollout in result.stuck_rollouts} - without_node
-        reproduced |= failures_of_checks(self._checks_of_refused(result, self.release)).refused.keys()
+        reproduced |= failures_of_checks(self._own_findings(result, self.release)).refused.keys()
         return frozenset(self.refused) - reproduced
 
     def _fit_alone(self, inputs: TrialInputs) -> Iterator[bool]:

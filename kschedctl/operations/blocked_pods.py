@@ -9,6 +9,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.control_plane import spared_nodes
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.pod_search import Allows, any_steps, prepare_pod_search
@@ -72,13 +73,19 @@ class CandidateFinder(Struct, frozen=True):
             # The question itself takes nodes away, which is no reason to make the workload smaller.
             last_resorts = [last_resort for last_resort in last_resorts if FixKind.REQUEST not in last_resort.kinds]
             own = tuple(step for step in own if step.kind is not FixKind.SCALE_DOWN)
+        # Closing these nodes makes the generators pick others. `advice.harms` catches what they still propose.
+        spared = (
+            ()
+            if self.limits.allow_disruptive
+            else spared_nodes(blocked.pod, blocked.workload, self.definitions.cluster)
+        )
         pod_search = prepare_pod_search(
             session,
             pod,
             decision,
             limits=self.limits,
             costs=self.costs,
-            closed_nodes=self.closed_nodes,
+            closed_nodes={*self.closed_nodes, *spared},
             allows=allows,
             last_resorts=last_resorts,
         )

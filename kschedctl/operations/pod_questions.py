@@ -173,7 +173,7 @@ def fixes_for_all(
             first,
             asked.simulation.question,
             asked.find_failures,
-            counts_blocker=asked.is_about_refused,
+            counts_blocker=asked.is_blocked_by,
         )
         trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
         # If only the cluster has recorded a refusal, no trial can show that a fix ends it.

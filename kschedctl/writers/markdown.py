@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.diagnostic.model import Diagnostic
+from kschedctl.reports.diagnostic.model import Diagnostic, with_best_alternatives
 from kschedctl.reports.diagnostic.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
 from kschedctl.reports.document import (
     Checklist,
@@ -114,7 +114,7 @@ def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
     """Render what a screen shows, and fold the rest."""
     visible = replace(
         diagnostic,
-        steps=diagnostic.steps if diagnostic.lists_all_steps else diagnostic.steps[:2],
+        steps=diagnostic.steps if diagnostic.lists_all_steps else with_best_alternatives(diagnostic.steps),
         other_causes=diagnostic.other_causes[:_MAX_VISIBLE],
         doubts=diagnostic.doubts[:_MAX_VISIBLE],
         notes=(),

@@ -47,7 +47,9 @@ def find_fixes(
     fixes = [search.judge.fix(draft) for draft in search.run()]
     # A step for one workload may help some of its replicas.
     helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.blocked)]
-    return ranked(helpful, limits, costs) or [fix for fix in fixes if fix.obstacle]
+    known_causes = question.trials.question.causes if question.trials else {}
+    causes = [cause for key, cause in known_causes.items() if key in search.blocked]
+    return ranked(helpful, causes, limits, costs) or [fix for fix in fixes if fix.obstacle]
 
 
 class _Search:

@@ -56,7 +56,7 @@ class FixQuestion(Struct, frozen=True, kw_only=True):
 
 
 class Draft(Struct, frozen=True):
-    """Steps with the `reach` that their trials suggest. `corrects_slip` is set if the first undoes a likely mistake."""
+    """Steps with the `reach` that their trials suggest. `corrects_slip` is set if the first undoes a mistake."""
 
     steps: Steps
     reach: FixReach = FixReach.QUESTION
@@ -95,7 +95,9 @@ class Judge:
         first = draft.steps[0]
         pod_trial = trials.pod_trials.get((first.subject, first.text)) if trials else None
         priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
-        fix = replace(fix, cost=pod_trial.cost if pod_trial else self._costs[priced_kind])
+        fix = replace(fix, cost=self._costs[priced_kind])
+        if pod_trial is not None:
+            fix = replace(fix, cost=pod_trial.cost, is_from_cause=pod_trial.is_from_cause)
         if trials and (pod := self._question.pod) and first.text and not draft.steps[1:]:
             fix = self._for_pod(fix, trials, pod, pod_trial)
         elif fix.is_complete:

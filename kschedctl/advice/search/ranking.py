@@ -1,24 +1,38 @@
-"""Order the fixes of a question by one rule, and leave out those that add nothing."""
+"""Order the fixes of a question by one rule, and leave out those that add nothing.
+
+A fix that loses data, uses the control plane or is otherwise disruptive comes last, and one with a lesser harm just
+before. Among the others, the correction of a mistake is first. If the headline blames a setting, the fixes that change
+a setting are next, ahead of those that find room or undo a change. Then a fix that stops no pod precedes one that
+does, and the cost of its first step decides the rest.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from math import inf
 
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, changes_of, gives_way
 from kschedctl.causes.suspect import SuspectField
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.reports.grouping import grouped
+from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 
 
-def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float]) -> list[Fix]:
+def ranked(
+    fixes: Sequence[Fix], causes: Collection[BlockCause], limits: SearchLimits, costs: Mapping[str, float]
+) -> list[Fix]:
     """Return the best few fixes, best first. The best of each approach is always among them."""
     if any(fix.is_complete and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
         fixes = [fix for fix in fixes if fix.is_complete or fix.candidates]
@@ -31,9 +45,13 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
         # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
         fixes = [fix for fix in fixes if not fix.steps[0].loses(LossKind.SANDBOX)]
     # A user who sets the costs gets the order that follows from them.
-    ordered = sorted(fixes, key=_preference if costs == COSTS else lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
+    ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
+    if costs == COSTS:
+        ordered = sorted(
+            fixes, key=partial(_preference, blames_setting=bool(causes) and all(map(_blames_setting, causes)))
+        )
     best: list[Fix] = []
-    for fix, *_ in grouped(ordered, _effect_key):
+    for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
         is_new_approach = all(Approach.of(other.kinds[0]) is not Approach.of(fix.kinds[0]) for other in best)
         is_wanted = len(best) < limits.max_fixes or is_new_approach
         if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
@@ -41,7 +59,28 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
     return best
 
 
-def _preference(fix: Fix) -> tuple[object, ...]:
+def _blames_setting(cause: BlockCause) -> bool:
+    """Return whether a headline blames a setting, and not a lack of nodes or of room on them."""
+    if cause.names_fault or not isinstance(cause, FilterRejection):
+        return cause.names_fault
+    if cause.lead is not None and cause.lead.code == "Strategy":
+        return cause.main.cause.code not in SHORTAGES
+    # A spread constraint is meant to hold, so it is to blame only if no domain is full or out of service.
+    reasons = (reason.cause for reason in cause.reasons)
+    lacks_room = any(
+        reason.code in (*SHORTAGES, CauseCode.CORDONED) or is_status_taint(reason.key) for reason in reasons
+    )
+    return cause.main.cause.code == CauseCode.SPREAD_SKEW and not lacks_room
+
+
+def _only_finds_room(fix: Fix) -> bool:
+    """Return whether a fix starts by adding, freeing or saving capacity, or by taking back a change that is meant."""
+    kind = fix.kinds[0]
+    is_for_room = kind in (FixKind.AUTOSCALE, FixKind.UNDO) or Trait.CAPACITY in kind.traits
+    return is_for_room and kind is not FixKind.UNCORDON and not fix.is_from_cause
+
+
+def _preference(fix: Fix, *, blames_setting: bool) -> tuple[object, ...]:
     first = fix.steps[0]
     corrects_mistake = first.kind in MISTAKE_KINDS or _only_restores_lowered_requests(fix)
     return (
@@ -50,8 +89,9 @@ def _preference(fix: Fix) -> tuple[object, ...]:
         len(fix.remaining),
         gives_way(fix.steps) and first.kind is not FixKind.EDIT,
         not corrects_mistake,
+        blames_setting and _only_finds_room(fix),
         first.kind is FixKind.PRIORITY,
-        first.loses(LossKind.OUTAGE),
+        bool(first.losses),
         inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
         not first.evidence,
         fix.depends_on_order,

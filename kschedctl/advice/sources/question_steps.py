@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.control_plane import spared_nodes
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
@@ -194,6 +195,8 @@ def _spare_cordoned_nodes(failures: Failures, former_nodes: Container[str | None
     """
     cluster = failures.session.cluster
     closed_nodes = failures.closed_nodes
+    for pod in failures.pods[:1]:
+        closed_nodes = closed_nodes | spared_nodes(pod.pod, pod.workload, failures.definitions.cluster)
     retired = retired_pools(cluster.nodes.objects)
     names = []
     for row, node in enumerate(cluster.nodes.objects):

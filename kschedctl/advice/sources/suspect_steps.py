@@ -46,7 +46,8 @@ _MAX_GUESSES: Final = 6
 _MAX_WORKLOADS: Final = 6
 _FOR_NEW_PODS: Final = ("LimitRange", "ResourceClaimTemplate", "RuntimeClass")
 """The kinds whose changes do not reach a pod that exists."""
-_RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
+_RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kschedctl.io/trial")
+"""The annotation of `kubectl rollout restart` would not do, because the comparison of templates ignores it."""
 
 
 def _first_culprit(
@@ -240,7 +241,7 @@ def _default_consequence(step: ChangeStep) -> str:
 
 
 def _forced_rollouts(suspect: Suspect, question: TrialQuestion) -> Iterator[ChangeStep]:
-    """Yield a `kubectl rollout restart` step for each workload whose pod template the suspect changes back.
+    """Yield a step that starts a rollout, for each workload whose pod template the suspect changes back.
 
     These steps are only for the trial. Restoring the running template cancels the rollout, so no new pod would be
     tested, and an innocent change would seem to be the culprit.

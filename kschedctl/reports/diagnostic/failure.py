@@ -101,7 +101,7 @@ def _steps(
         return [*tested, *subject.steps]
     if fixes and _spares_running_work(fixes[0], cause):
         return [tested[0], own, *tested[1:], *subject.steps]
-    if not fixes or _only_works_around(fixes[0], cause):
+    if not fixes or fixes[0].destroys_data or _only_works_around(fixes[0], cause):
         return [own, *tested, *subject.steps]
     alternatives = [NextStep.untested(cause.alternative)] if cause.alternative else []
     if any(fix.follows_proposal for fix in fixes):  # That fix is the cause's own advice, in its tested form.
@@ -112,7 +112,8 @@ def _steps(
         return [tested[0], *advice, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
     only_lowers_demands = all(fix.has_only(Trait.LOWERS_DEMANDS) for fix in fixes)
-    return [*tested, *(alternatives if adds_doubtful_nodes or only_lowers_demands else ()), *subject.steps]
+    lacks_harmless_way = adds_doubtful_nodes or only_lowers_demands or all(fix.losses for fix in fixes)
+    return [*tested, *(alternatives if lacks_harmless_way else ()), *subject.steps]
 
 
 def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep:

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import Approach
+
 
 class ShownEdit(Struct, frozen=True):
     """The lines to remove and to add at a `location`, such as `web.yaml:25`."""
@@ -42,6 +44,7 @@ class NextStep(Struct, frozen=True):
         failed_test: The sentences before it that say how the obvious step has failed its test, if it has.
         is_disruptive: Whether it has a loss, or empties a node.
         is_withheld: Whether only `--suggest` and `-o wide` print its commands and edits.
+        approach: Whether it changes a setting, adds capacity or undoes a change. None for advice in words.
     """
 
     actions: Sequence[StepAction]
@@ -50,11 +53,19 @@ class NextStep(Struct, frozen=True):
     failed_test: str = ""
     is_disruptive: bool = False
     is_withheld: bool = False
+    approach: Approach | None = None
 
     @classmethod
     def untested(cls, instruction: str, *commands: str) -> NextStep:
         """Return advice that cannot be simulated."""
         return cls([StepAction(instruction, commands=commands)])
+
+
+def with_best_alternatives(steps: Sequence[NextStep]) -> list[NextStep]:
+    """Return the first step and up to two more: the best of each other approach, and the second if there is room."""
+    best_by_approach = {step.approach: step for step in reversed(steps) if step.approach}
+    chosen = [*steps[:1], *(step for step in steps[1:] if step in best_by_approach.values()), *steps[1:2]]
+    return [step for step in steps if step in chosen[:3]]
 
 
 class Statement(Struct, frozen=True):

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
+from kschedctl.causes.steps.kinds import Approach, FixKind, Trait, has_trait
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.model import NextStep, ShownEdit, StepAction
@@ -43,6 +43,7 @@ def step_of_fix(fix: FixReport) -> NextStep:
         limits,
         is_disruptive=bool(fix.losses),
         is_withheld=fix.destroys_data,
+        approach=next(map(Approach.of, fix.kinds), None),
     )
 
 

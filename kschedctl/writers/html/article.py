@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart, PoolChart
-from kschedctl.reports.diagnostic.model import Diagnostic
+from kschedctl.reports.diagnostic.model import Diagnostic, with_best_alternatives
 from kschedctl.reports.diagnostic.paragraphs import (
     Paragraph,
     edit_lines,
@@ -46,7 +46,10 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
     facts = blocks[: document.fact_count]
     diagnostic = document.diagnostic or Diagnostic()
-    panels = [_passage(passage) for passage in first_cause_passages(replace(diagnostic, steps=diagnostic.steps[:2]))]
+    panels = [
+        _passage(passage)
+        for passage in first_cause_passages(replace(diagnostic, steps=with_best_alternatives(diagnostic.steps)))
+    ]
     panels += _further_panels(diagnostic)
     pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
     if pool_chart is None:

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.diagnostic import paragraphs
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit
+from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, with_best_alternatives
 from kschedctl.reports.diagnostic.paragraphs import Paragraph
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.terminal.shell_lines import shell_lines
@@ -85,8 +85,8 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
         if _row_count(whole, width) > max_rows and (is_pasteable or first.actions[1:]):
             yield from _outline(first, width, wide_command)
         else:
-            alternatives = [step for step in others if len(step.actions) == 1]
-            yield from [*whole, *map(paragraphs.brief_alternative, alternatives[:1])]
+            _, *alternatives = with_best_alternatives([first, *(step for step in others if len(step.actions) == 1)])
+            yield from [*whole, *map(paragraphs.brief_alternative, alternatives)]
     if diagnostic.acceptance:
         yield Paragraph(diagnostic.acceptance)
 
