@@ -1,0 +1,124 @@
+"""All commands take their fixes from one search, with one judge and one order."""
+
+import pytest
+
+from kschedctl import Cordon
+from kschedctl.advice.question import STILL_FAILS
+from kschedctl.advice.search import loop
+from kschedctl.advice.search.proof import Judge
+from kschedctl.advice.sources import table
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from tests.gallery import causes
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, container, labeled, patched, web
+from tests.support.check_clusters import app, running
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+commands = pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
+gallery = pytest.mark.parametrize("name", causes.CASES)
+
+ROLES = [{"node-role.kubernetes.io/control-plane": ""}, {"kubernetes.io/role": "master"}]
+HOST_PORT = container(ports=[{"containerPort": 80, "hostPort": 80}])
+
+
+def cordoned(name):
+    return patched(s.node(name), spec={"unschedulable": True})
+
+
+def searched_fixes(case):
+    return [fix for fix in case.run().report["fixes"] if fix["scope"] != "result"]
+
+
+def changed_names(fixes):
+    return {change["object"]["name"] for fix in fixes for change in fix["changes"]}
+
+
+@pytest.mark.slow(keep=2)
+@gallery
+def test_no_fix_passes_unless_the_question_does(name, monkeypatch):
+    monkeypatch.setattr(Judge, "outcome", lambda *_: STILL_FAILS)
+
+    assert [fix["text"] for fix in searched_fixes(causes.CASES[name]) if fix["proof"] == "passes"] == []
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("command", ["explain", "preempt --dry-run", "simulate", "gate", "check", "drain a1"])
+def test_step_of_a_source_reaches_every_command_and_no_other_does(command, monkeypatch):
+    step = ChangeStep(FixKind.SETTING, "Open the spare node", changes=(Cordon("spare", cordoned=False),))
+    monkeypatch.setattr(table, "SOURCES", [table.StepSource(lambda *_: iter([(step,)]), step.kind)])
+    monkeypatch.setattr(loop, "pod_steps", lambda *_: ())
+    release = [] if command in ("check", "drain a1") else [web(cpu=3000)]
+    cluster = [s.node("a1"), s.node("small", cpu=1000), cordoned("spare"), *app("api", "a1", cpu=3000)]
+
+    assert {fix["text"] for fix in searched_fixes(Case(command, cluster, release))} == {step.text}
+
+
+@pytest.mark.slow(keep=1)
+@commands
+@pytest.mark.parametrize("role", ROLES)
+def test_no_fix_opens_or_copies_the_control_plane(command, role):
+    cluster = [labeled(cordoned("control"), role), s.node("worker", tainted=True)]
+
+    fixes = searched_fixes(Case(command, cluster, [web()]))
+
+    assert fixes
+    assert "control" not in changed_names(fixes)
+
+
+@pytest.mark.slow(keep=1)
+@commands
+@pytest.mark.parametrize("reason", ["runs there", "selects it", "no other node"])
+def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason):
+    cluster = [labeled(cordoned("control"), ROLES[0])]
+    cluster += [] if reason == "no other node" else [s.node("worker", tainted=True)]
+    cluster += app("web", "control") if reason == "runs there" else []
+    release = web(2, nodeSelector=ROLES[0]) if reason == "selects it" else web(2)
+
+    assert changed_names(searched_fixes(Case(command, cluster, [release]))[:1]) == {"control"}
+
+
+@pytest.mark.slow(keep=1)
+@commands
+@pytest.mark.parametrize(
+    ("fields", "kinds"),
+    [(HOST_PORT, ["rollout", "new-node"]), (container(3000), ["new-node", "rollout"])],
+    ids=["setting", "room"],
+)
+def test_node_leads_only_if_room_is_lacking_and_an_innocent_change_is_not_undone(command, fields, kinds):
+    live = patched(web(**fields), spec={"template": {"spec": {"dnsPolicy": "ClusterFirst"}}})
+    release = web(**fields, initContainers=[{"name": "setup", "image": "example.com/setup:1"}])
+
+    fixes = searched_fixes(Case(command, [s.node("a1"), *running(live, "a1")], [release]))
+
+    assert [fix["kinds"][0] for fix in fixes] == kinds
+
+
+@pytest.mark.slow
+def test_fix_of_check_has_no_step_that_the_others_make_unnecessary():
+    first, *_ = searched_fixes(Case("check", causes.CASES["DrainDeadlock"].files["cluster"]))
+
+    assert (first["proof"], set(first["kinds"])) == ("passes", {"uncordon"})
+
+
+@pytest.mark.slow
+def test_nodes_for_pending_replicas_leave_out_the_imagined_one():
+    cluster = [s.node("a1"), *app("web", "", "", cpu=5000)]
+
+    fixes = searched_fixes(Case(f"explain deploy/web -n {m.NAMESPACE}", cluster))
+
+    (nodes,) = (fix for fix in fixes if fix["kinds"] == ["new-node"])
+    assert (nodes["proof"], nodes["changes"][0]["entry"]["add-node"]["count"]) == ("passes", 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["Cycle", "ScaledToZero", "WholeJob"])
+def test_commands_agree_on_the_first_step(name):
+    cluster = causes.CASES[name].files["cluster"]
+
+    first, *others = (
+        searched_fixes(Case(command, cluster))[0]["kinds"] for command in ("explain", "simulate", "check")
+    )
+
+    assert others == [first, first]
