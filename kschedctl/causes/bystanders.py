@@ -17,7 +17,7 @@ from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
 from kschedctl.causes.reasons import ReasonGroup, rejected_nodes
 from kschedctl.objects.mismatch import Distance, compare_taints, field_of
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.taint_roles import is_system_taint
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -55,6 +55,20 @@ class Bystanders:
         if len(bystanders) == len(all_names):
             return frozenset()
         return frozenset(node.name for node in bystanders)
+
+    def spared(self) -> frozenset[str]:
+        """Return the control plane nodes that advice must not open or copy, with or without a taint.
+
+        There are none if the pod singles them out, or if the cluster has no other nodes.
+        """
+        baseline = self._cluster.baseline
+        if not isinstance(baseline, LoadedCluster):
+            return frozenset()
+        loaded = loaded_records(baseline).store
+        nodes = baseline.cached(is_control_plane, lambda: list(filter(is_control_plane, loaded.nodes)))
+        if not nodes or len(nodes) == len(loaded.nodes):
+            return frozenset()
+        return frozenset(node.name for node in nodes if not self._demands.singles_out(node))
 
     def includes(self, node: Node) -> bool:
         """Return whether a node is a bystander: a taint reserves it, and nothing links this pod to the node."""
@@ -98,6 +112,13 @@ class Bystanders:
             # Pods from the cluster's installation often predate a system taint, so they prove nothing.
             return False
         return baseline.cached((Bystanders, taint), lambda: _came_after_pods(taint, loaded))
+
+
+def is_control_plane(node: Node) -> bool:
+    """Return whether a role label or a taint marks a node as part of the control plane."""
+    if node.metadata.labels.get("kubernetes.io/role") == "master":  # kubectl still shows this older label as a role.
+        return True
+    return not CONTROL_PLANE_ROLES.isdisjoint([*node.metadata.labels, *(taint.key for taint in node.spec.taints)])
 
 
 def _came_after_pods(taint: Taint, loaded: Store) -> bool:

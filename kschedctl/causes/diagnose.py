@@ -84,7 +84,7 @@ def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Or
     can_change_node = origins.daemon_set is None
     if can_change_node:
         bystanders = Bystanders(decision.pod.pod, reasons, decision.cluster)
-        origins = replace(origins, bystanders=bystanders.to_set_aside())
+        origins = replace(origins, bystanders=bystanders.to_set_aside(), spared=bystanders.spared())
     narrowing = origins.narrow(reasons)
     obstacle = narrowing.main_obstacle
     attempt = FailedAttempt(decision, reasons, origins, obstacle.reason, obstacle.nodes, narrowing)

@@ -73,6 +73,7 @@ class Origin(Struct, frozen=True):
         is_drained: Whether the reason is a cordon that the simulation has set, as for a drain.
         alternative: What to do if the user cannot add the node that the requirement calls for.
         last_resorts: The kinds of fix to test before `hint` is given, if no other passes.
+        defaulted_containers: The containers that set no request, and that an explicit one would make smaller.
     """
 
     requirement: str = ""
@@ -97,6 +98,7 @@ class Origin(Struct, frozen=True):
     is_drained: bool = False
     alternative: str = ""
     last_resorts: tuple[LastResort, ...] = ()
+    defaulted_containers: tuple[str, ...] = ()
 
     @property
     def pointer(self) -> str:
@@ -120,6 +122,7 @@ class Origins(Struct, frozen=True):
         scope: A phrase for the nodes where the pod belongs, such as `in pool gpu`, if one is known.
         observed: For the reported obstacles, a clause that says what the pod needs and what the nodes have.
         bystanders: The nodes to ignore because taints reserve them for other pods. See `bystanders.py`.
+        spared: The control plane nodes that no advice may lead the pod to.
     """
 
     by_cause: dict[Cause, Origin] = {}
@@ -129,6 +132,7 @@ class Origins(Struct, frozen=True):
     scope: str = ""
     observed: dict[Cause, str] = {}
     bystanders: frozenset[str] = frozenset()
+    spared: frozenset[str] = frozenset()
 
     @property
     def after_template_change(self) -> str:
@@ -136,6 +140,10 @@ class Origins(Struct, frozen=True):
         if self.outlives_template:
             return "Then delete the pending pod, because its StatefulSet does not replace it"
         return ""
+
+    def example_node(self, nodes: Sequence[str]) -> str:
+        """Return what follows "add a node like": the first of some nodes that is not spared."""
+        return next((name for name in nodes if name not in self.spared), "the workers")
 
     def narrow(self, reasons: Sequence[ReasonGroup]) -> Narrowing:
         """Return where the pod belongs, and what stops it there."""

@@ -57,7 +57,7 @@ _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
 WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.INSUFFICIENT_RESOURCE: RejectionTemplates(
         "there is not enough free {key} on {nodes}",
-        "Add a node like {first} with at least {needs} {key} free",
+        "Add a node like {example} with at least {needs} {key} free",
     ),
     "TooLarge": RejectionTemplates(
         "the {key} request is too large for {nodes}, even when empty",
@@ -67,10 +67,10 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
         "there is no {key} on {nodes}", "Add nodes that offer {key} and that the pod can use"
     ),
     CauseCode.TOO_MANY_PODS: RejectionTemplates(
-        "{nodes_are} at the pod limit", "Add a node like {first}, or move one pod off it"
+        "{nodes_are} at the pod limit", "Add a node like {example}, or move one pod off it"
     ),
     CauseCode.CORDONED: RejectionTemplates(
-        "{nodes_are} cordoned", "Add a node like {first}, or uncordon it when that is safe"
+        "{nodes_are} cordoned", "Add a node like {example}, or uncordon it when that is safe"
     ),
     "OutOfService": RejectionTemplates(
         "{nodes_are} out of service, with taint {key}",
@@ -154,7 +154,7 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     ),
     CauseCode.VOLUME_ATTACH_LIMIT: RejectionTemplates(
         "its volumes would exceed the attach limit on {nodes}",
-        "Add a node like {first}, or use an instance type that attaches more volumes",
+        "Add a node like {example}, or use an instance type that attaches more volumes",
     ),
     "TooManyVolumes": RejectionTemplates(
         "its volumes alone exceed the attach limit of {nodes}",

@@ -28,6 +28,9 @@ def unbound_claim_wording(claim: PersistentVolumeClaim, pod: Pod, records: Recor
     events = records.events_of(claim)
     warnings_first = sorted(events, key=lambda event: not event.is_warning)
     evidence = [f"the PVC's Event says {event.text}" for event in warnings_first[:1]]
+    if volume := claim.spec.volume_name:  # A PVC with another class would get an empty volume.
+        advice = f"Ask an administrator why PV {volume} does not bind"
+        return Wording(f"its PVC {claim.name} is not bound to PV {volume}, which it names", tuple(evidence), advice)
     storage_class = claim_class_name(claim)
     if not storage_class:
         advice = "Recreate the PVC with a storageClassName, or ask an administrator for a matching PersistentVolume"
@@ -37,8 +40,9 @@ def unbound_claim_wording(claim: PersistentVolumeClaim, pod: Pod, records: Recor
     # Only the latest Event counts, because the class may have been created after an earlier one.
     if events and f'storageclass.storage.k8s.io "{storage_class}" not found' in events[0].message:
         reason = f"its PVC {claim.name} asks for StorageClass {storage_class}, which does not exist"
-        example = f", such as {min(other_classes)}" if other_classes else ""
-        advice = f"Recreate the PVC with a class that exists{example}"
+        advice = f"Ask an administrator for StorageClass {storage_class}, or which class to use"
+        if other_classes:
+            advice = f"Recreate the PVC with a class that exists, such as {min(other_classes)}"
     else:
         reason = f"its PVC {claim.name} gets no volume from StorageClass {storage_class}"
         advice = f"Ask an administrator to check StorageClass {storage_class}, or recreate the PVC with another class"
@@ -58,9 +62,9 @@ def _bound_classes(namespace: str, store: Store) -> set[str]:
 
 
 def _has_class_of_template(claim: PersistentVolumeClaim, pod: Pod, store: Store) -> bool:
-    """Return whether a PVC has no volume, and the pod's StatefulSet would recreate it with the same class."""
+    """Return whether the pod's StatefulSet would recreate a PVC with the same class."""
     workload = store.ownership.workload(store.workload_of(pod))
-    if claim.spec.volume_name or not isinstance(workload, StatefulSet):
+    if not isinstance(workload, StatefulSet):
         return False
     return any(
         claim.name == f"{template.name}-{pod.name}" and claim_class_name(template) == claim_class_name(claim)

@@ -122,6 +122,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         """The values for the placeholders, such as `{nodes}`, in the main obstacle's clause and hint templates."""
         origin = self.origin
         values = placeholders(self.main, self.nodes) | {"requirement": origin.requirement}
+        values["example"] = self.origins.example_node(self.nodes.names)
         values["zones"] = f"zone {alternatives(origin.zones)}" if origin.zones else "a zone that has nodes"
         if self.main.too_large and origin.setters:
             values["request"] = request_phrase(self.main.cause.key, origin.setters)
@@ -257,8 +258,15 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             self._oversized_request_hint()
             or self._local_volume_hint()
             or self.traced_hint
+            or self._worker_hint()
             or wording_of(self.main).hint.format_map(self._values)
         )
+
+    def _worker_hint(self) -> str:
+        """Return other advice if the filter's template would open the control plane to the pod. It may be empty."""
+        opens_nodes = self.main.cause.code in (*SHORTAGES, CauseCode.CORDONED, CauseCode.UNTOLERATED_TAINT)
+        is_for_spared_nodes = opens_nodes and self.origins.spared.issuperset(self.nodes.names)
+        return "Add a worker node that the pod can use" if is_for_spared_nodes else ""
 
     def _oversized_request_hint(self) -> str:
         """Return advice for a request that fits no node, if "add a larger node" would mislead. It may be empty."""

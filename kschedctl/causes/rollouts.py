@@ -162,19 +162,38 @@ def old_template(facts: PodFacts) -> BlockCause | None:
     elif isinstance(owner := find_workload(facts.workload), StatefulSet) and (rival := _old_rival(owner, facts)):
         current = expand_stateful_set(owner, [pod_ordinal(pod.name)])
         # The symptom's remarks advise on a rule that the template no longer has.
-        cause = replace(filter_rejection(facts.reasons), fix_order=FixOrder.SAFE_FIX_THEN_HINT)
-        timing = " after applying the template" if facts.is_outdated else ""
+        cause = filter_rejection(facts.reasons)
         remark = Remark(
             "OldTemplate",
             "the template no longer requires that, but pods keep the rule until they are replaced",
-            f"Delete pods {listed([rival.name, pod.name])}{timing}, "
-            f"if the application can do without {rival.name} while it restarts",
+            candidates=tuple(_replacement_steps(rival, facts)),
             reason=f"the anti-affinity of its old revision allows one pod per {domain_noun(facts.main.cause.key)}",
         )
     else:
         return None
     fits = current.pods and _selected_node_without(facts, [rival] if rival else [], current.pods[0])
     return cause.with_remarks(remark) if fits else None
+
+
+def _replacement_steps(rival: PodRecord, facts: PodFacts) -> Iterator[CandidateStep]:
+    """Yield the step that replaces the pending pod and a running `rival`, unless a PDB protects the rival."""
+    from kschedctl.simulation.api_state import ApiState  # Few causes need the PDBs.
+    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+    from kschedctl.whatif.changes.changes import Delete
+
+    # A deletion bypasses the PDB, so its trial would pass.
+    budgets = DisruptionBudgets(ApiState.of_cache(facts.session.cluster))
+    if rival.pod.source is None or budgets.request_eviction(rival.pod.source):
+        return
+    timing = " after applying the template" if facts.is_outdated else ""
+    yield CandidateStep(
+        FixKind.MOVE,
+        f"Replace pod {facts.pod.name} and then {rival.name}{timing}",
+        # The pending pod goes first. Otherwise, it could take the rival's node and keep the old rule there.
+        explicit_changes=tuple(Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in (facts.pod, rival)),
+        consequence=f"Do so only if the application can do without {rival.name} while it restarts.",
+        cost_factor=0.5,  # The rollout is meant to restart these pods anyway.
+    )
 
 
 def _old_rival(stateful_set: StatefulSet, facts: PodFacts) -> PodRecord | None:

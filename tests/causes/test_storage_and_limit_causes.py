@@ -52,7 +52,7 @@ def test_matching_static_volume_needs_no_storage_class():
     assert run("simulate", [*NODE, static_volume()], *release, flags=("-o", "json")).report["verdict"] == "yes"
 
 
-def test_volumes_in_two_zones_are_recreated():
+def test_volumes_in_two_zones_need_one_copy():
     logs = json.loads(json.dumps(bound_claim("b")[:2]).replace('"data"', '"logs"').replace("pvc-1", "pvc-2"))
     nodes = [m.node("a1"), m.node("b1")]
     for node in nodes:
@@ -61,7 +61,7 @@ def test_volumes_in_two_zones_are_recreated():
     pod = m.pod("app", m.pod_spec(100, volumes=volumes))
     cause = result("explain", [*nodes, *bound_claim("a"), *logs], pod)["cause"]
     assert cause["decisive"]
-    assert all(word in cause["nextStep"] for word in ("WaitForFirstConsumer", "data and logs", "Back up the data"))
+    assert all(word in cause["nextStep"] for word in ("Copy the data", "Keep the old PVC"))
 
 
 @pytest.mark.parametrize("command", ["simulate", "gate"])

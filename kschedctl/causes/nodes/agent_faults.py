@@ -241,9 +241,10 @@ def _unhealthy_pod_fault(
         fact = f"the DaemonSet's pod for {node_name} is {pod.full_name}"
     else:
         fact = f"its pod {pod.full_name} for {node_name} is {state}"
+    hint_by_state = {"pending": "Get pod {} scheduled", "not ready": "Repair pod {}, unless it is only starting"}
     return DaemonSetFault(
         facts=(fact,),
-        hint=f"Get pod {pod.name} scheduled" if state == "pending" else f"Repair pod {pod.name}",
+        hint=hint_by_state.get(state, "Repair pod {}").format(pod.name),
         agent=agent,
         node=node_name,
         state=f"is {state}",

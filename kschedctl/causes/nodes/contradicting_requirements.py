@@ -118,6 +118,9 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
             hint = self.traced_hint or next(
                 (origin.hint for origin in self.limit_origins if origin.is_on_one_host), ""
             )
+            if self.main.cause.key in {limit.cause.key for limit in self.narrowing.limits} - {""}:
+                # A label has one value, so a new node might not meet both either.
+                return hint or f"Make {pod_rules} agree"
             return hint or f"Add a node that meets both requirements, or remove {self.origin.requirement}"
         pvcs = " and ".join(claims)
         if pod_rules:
@@ -126,7 +129,8 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
                 f"Change {pod_rules} to allow a node {scope}. "
                 f"Or copy the data of PVC {pvcs} to storage that the pod's nodes can reach"
             )
+        # The limits leave some nodes, so the place of their volume has one.
         return (
-            f"Back up the data, which deleting a PVC can destroy, and recreate PVC {pvcs} with a StorageClass that "
-            "has volumeBindingMode: WaitForFirstConsumer"
+            f"Copy the data of PVC {self.origin.bound_claim} to a new PVC for a node {self.limit_origins[0].scope}, "
+            "and mount the copy. Keep the old PVC until you have checked it"
         )

@@ -202,7 +202,9 @@ def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
     node_name = attempt.nodes[0]
     if attempt.is_drained:
         opening = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
-        return replace(origin, is_drained=True, hint=f"{opening} a node like {node_name}")
+        return replace(
+            origin, is_drained=True, hint=f"{opening} a node like {attempt.origins.example_node(attempt.nodes)}"
+        )
     if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):
         hint = f"Uncordon {node_name} once work on it is finished. The volume is there, so other nodes do not help"
         return replace(origin, hint=hint, commands=(kubectl_command("uncordon", node_name),))

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import FailedAttempt, PodFacts
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.nodes.agent_faults import (
@@ -40,6 +40,8 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.volumes.claims import bound_volume_affinity, plugin_without_driver
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import PodSpec
@@ -157,8 +159,24 @@ def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
         nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
         demands = node_demands(attempt.decision.pod.pod, attempt.cluster.objects.find)
         if nodes and (cause := _agent_fault(attempt.cluster, demands, reason, nodes)):
+            cause = _with_undeclared_taint(cause, reason.cause.key, nodes[0], attempt.cluster)
             return cause.with_remarks(Remark("IdleNodes", f"the pod would otherwise fit on {nodes_text(nodes)}"))
     return None
+
+
+def _with_undeclared_taint(cause: AgentFault, key: str, node: Node, cluster: ClusterState) -> AgentFault:
+    """Advise declaring a startup taint in the node's NodePool. Karpenter takes any other taint for a lasting one."""
+    pool = cluster.objects.find(NodePool, node.metadata.labels.get(NODE_POOL, ""))
+    if pool is None or any(taint.key == key for taint in pool.spec.template.spec.startup_taints):
+        return cause
+    return replace(
+        cause,
+        fix_order=FixOrder.HINT_THEN_TESTED,
+        # A repair would repeat the hint, and the request is not at fault.
+        rules_out=cause.rules_out | {FixKind.NODE_REPAIR, FixKind.REQUEST},
+        after_hint=f"Also add that taint to the startupTaints of NodePool {pool.name}, or Karpenter keeps launching "
+        "nodes for the pod. That edit makes it replace the pool's nodes",
+    )
 
 
 def _is_startup_taint(reason: ReasonGroup) -> bool:
@@ -189,7 +207,7 @@ def _agent_fault(
         is_certain = _are_meant_for_agent(reserved_nodes, reason, fault) or always_needs_agent or fault.is_certain
         ruled_out = {FixKind.NODE_REPAIR if lacks_network else FixKind.DEVICE_PLUGIN}
         if is_certain:
-            ruled_out |= {*NODE_CHANGES, FixKind.TOLERATION}
+            ruled_out |= {*NODE_CHANGES, FixKind.AUTOSCALE, FixKind.TOLERATION}
         return AgentFault(
             code="NodeAgent" if is_certain else reason.cause.code,
             owner=named(fault.agent),

@@ -278,9 +278,11 @@ def _near_node_remarks(attempt: FailedAttempt) -> Iterator[Remark]:
 def _nodes_by_only_reason(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
     """Yield each cordon or selector reason with the names of the nodes that have no other reason.
 
-    Nodes that the simulation drains are left out. So is a selector on the hostname, which excludes nodes on purpose.
+    Drained and spared nodes are left out. So is a selector on the hostname, which excludes nodes on purpose.
     """
-    failure_counts = Counter(node for reason in attempt.reasons for node in reason.nodes)
+    failure_counts = Counter(
+        node for reason in attempt.reasons for node in reason.nodes if node not in attempt.origins.spared
+    )
     for code in (CauseCode.CORDONED, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for reason in attempt.reasons:
             if reason.cause.code != code or reason.cause.key == HOSTNAME:

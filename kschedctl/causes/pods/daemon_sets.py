@@ -53,6 +53,12 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         step = f"Free {need} on {values['first']} by shrinking or moving the workload that fills it"
         return f"{step}. {_PREEMPTION}"
 
+    def alternative(self) -> str:
+        """Name the priority if the headline blames it. The search offers it only if all preempted pods can move."""
+        if self.lead and self.lead.code == "LowPriority":
+            return "Give it a higher PriorityClass, which preempts pods that may fit nowhere else"
+        return super().alternative()
+
 
 class MixedDaemonSetRejections(BlockCause, frozen=True, kw_only=True):
     """The nodes of a DaemonSet reject its pods for different reasons.

@@ -20,7 +20,7 @@ from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.last_resorts import NEXT_TO_ONE_POD
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.pods.pod_affinity_fixes import weaker_anti_affinity
-from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.reasons import ReasonGroup, only_rejected_by, rejected_nodes
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, StatefulSet
@@ -199,9 +199,15 @@ def _skew_remark(emptiest: list[str], obstacles: list[ReasonGroup], attempt: Fai
     problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
     if len(problems) > 1 and all(reason.cause.code == CauseCode.UNTOLERATED_TAINT for reason in obstacles):
         problems = ["whose taints it does not tolerate"]
+    hint = ""  # The filter's own advice is to add capacity there.
+    if all(reason.is_lasting_taint for reason in obstacles):
+        hint = "Set nodeTaintsPolicy: Honor in the spread constraint, so that those tainted nodes do not count"
+    elif any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in obstacles):
+        hint = f"Raise maxSkew, or copy the volume's data to a new PVC {preposition} {place}"
     return Remark(
         "EmptiestDomain",
         "",
+        hint,
         reason=f"its spread constraint needs the next pod {preposition} {place}, {' or '.join(problems[:2])}",
     )
 
@@ -258,10 +264,24 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     yield Remark(
         "TooFewNodes",
         "",
-        hint=f"Add {plural(replicas - node_count, 'node')} like {attempt.nodes[0]}",
+        hint=_more_nodes_hint(attempt, replicas - node_count),
         candidates=tuple(_fewer_replicas(attempt, node_count)),
         reason=f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes_text}",
     )
+
+
+def _more_nodes_hint(attempt: FailedAttempt, count: int) -> str:
+    """Advise how replicas that repel each other get `count` more nodes. Overlapping drains need no new ones."""
+    cordons = [reason for reason in attempt.reasons if reason.cause.code == CauseCode.CORDONED]
+    passing_codes = (CauseCode.CORDONED, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
+    unusable = rejected_nodes(reason for reason in attempt.reasons if reason.cause.code not in passing_codes)
+    cordoned = rejected_nodes(cordons) - unusable - attempt.origins.spared
+    if not 1 < count <= len(cordoned):
+        return f"Add {plural(count, 'node')} like {attempt.origins.example_node(attempt.nodes)}"
+    for name in only_rejected_by(cordons[0], attempt.reasons):
+        if name in cordoned and not attempt.is_departing(name):
+            return f"Stop any drain of {name} and uncordon it. Then drain one node at a time"
+    return "Drain one node at a time, and uncordon or replace it before the next. One replica is pending meanwhile"
 
 
 def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[CandidateStep]:

@@ -1,4 +1,4 @@
-"""Propose an explicit request for a pod that is too large only because of a LimitRange's default.
+"""Propose an explicit request for a pod that is too large only because of a LimitRange's default or its own limit.
 
 Suppose that a container sets no cpu request and gets the default of 4 cpu, while the nodes have 1500m free. The
 candidate sets the largest round request that fits, which is 1 cpu.
@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.causes.base import Remark
-from kschedctl.causes.facts import FailedAttempt
-from kschedctl.causes.inherited import written_spec
+from kschedctl.causes.facts import FailedAttempt, bound_pods_of
 from kschedctl.causes.naming import listed
 from kschedctl.causes.resources.request_parts import sum_requests
 from kschedctl.causes.steps.candidate import CandidateStep
@@ -37,17 +38,11 @@ def explicit_request(attempt: FailedAttempt) -> Iterator[Remark]:
     """
     origin = attempt.origin
     pod = attempt.decision.pod.pod.source
-    # The origin has a command only if the default has been lowered since. Deleting the pod is then enough.
-    is_default_lowered = bool(origin.commands)
-    if pod is None or origin.owner is None or origin.owner.kind != "LimitRange" or is_default_lowered:
-        return
     resource = attempt.main.cause.key
     defaulted_names = [
-        container.name
-        for container in written_spec(pod, attempt.cluster.objects).containers
-        if resource not in container.resources.requests | container.resources.limits
+        container.name for container in attempt.spec.containers if container.name in origin.defaulted_containers
     ]
-    if not defaulted_names:
+    if pod is None or not defaulted_names or (origin.owner is None and _has_placed_replica(attempt)):
         return
     amount = _fitting_request(attempt, defaulted_names)
     if amount is None:
@@ -61,12 +56,18 @@ def explicit_request(attempt: FailedAttempt) -> Iterator[Remark]:
     )
     noun = "containers" if len(defaulted_names) > 1 else "container"
     text = f"Set resources.requests.{resource} to {value} on {noun} {listed(defaulted_names)}"
-    limit_range_field = SuspectField(WorkloadKey("LimitRange", pod.namespace, origin.owner.name), "/spec/limits")
     # No one chose the default for these pods, so a low cost ranks the candidate before adding capacity.
-    step = CandidateStep(
-        FixKind.REQUEST, text, (PodPatch(operations),), evidence=(limit_range_field,), cost_factor=0.4
-    )
+    step = CandidateStep(FixKind.REQUEST, text, (PodPatch(operations),), cost_factor=0.4)
+    if origin.owner:
+        limit_range = WorkloadKey("LimitRange", pod.namespace, origin.owner.name)
+        step = replace(step, evidence=(SuspectField(limit_range, "/spec/limits"),))
     yield Remark("DefaultRequest", "", candidates=(step,))
+
+
+def _has_placed_replica(attempt: FailedAttempt) -> bool:
+    """Return whether a replica has or had a node, which suggests that room is lacking and the limit is meant."""
+    had_node = any(pod.spec.node_name for pod in attempt.loaded.descendant_pods(attempt.workload))
+    return had_node or bool(bound_pods_of(attempt.workload, attempt.cluster))
 
 
 def _fitting_request(attempt: FailedAttempt, container_names: list[str]) -> int | None:

@@ -100,10 +100,17 @@ def _defaulted_request_origins(resource: str, pod: AdmittedPod, objects: ObjectS
         if resource.startswith("hugepages-"):  # A request for huge pages cannot be lower than the limit.
             return
         text = f"container {name} sets resources.limits.{resource}, but no request, so the limit becomes its request"
+        demand = ""
+        if amount == pod_requests(pod.spec).get(resource):
+            demand = "its request defaults to its limit of"
+        elif _is_most_of_request(to_resource_units(resource, amount), resource, pod.spec):
+            demand = "a limit becomes its request, so it needs"
         yield Origin(
             remarks=(Remark("DefaultRequest", text),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",
-            demand="its request defaults to its limit of" if amount == pod_requests(pod.spec).get(resource) else "",
+            demand=demand,
+            # A pod that uses more memory than it requests risks an eviction.
+            defaulted_containers=(name,) if demand and resource == "cpu" else (),
             last_resorts=(REQUEST_BELOW_LIMIT,),
         )
     defaulted_names = [name]
@@ -165,9 +172,15 @@ def _limit_range_origin(
         demand = "an earlier LimitRange default set its request to"
         remark = f"the pod keeps that request, although {setting} is now {default}"
         hint = "Delete the pending pods, so that their replacements get the current default"
+        container_names = ()  # They need no explicit request.
     else:
         return
-    origin = Origin(remarks=(Remark("DefaultRequest", remark),), hint=hint, demand=demand)
+    origin = Origin(
+        remarks=(Remark("DefaultRequest", remark),),
+        hint=hint,
+        demand=demand,
+        defaulted_containers=tuple(container_names),
+    )
     yield origin.set_by(inherited.source)
 
 

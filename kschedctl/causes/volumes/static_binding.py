@@ -241,7 +241,7 @@ def _near_miss_hint(claim: PersistentVolumeClaim, closest: NearMiss) -> str:
         return f"Create {new_pv}. If PV {name} was meant for it, correct the PV's spec.claimRef"
     if closest.field == "volumeMode" and closest.volume.spec.volume_mode == "Block":
         return (
-            f"If the disk of PV {name} has a file system or may be formatted, set the PV's reclaim policy to Retain "
+            f"If the disk of PV {name} has a file system, set the PV's reclaim policy to Retain "
             f"and recreate it with volumeMode: Filesystem. Otherwise, create {new_pv}"
         )
     return f"Create {new_pv}, or recreate the PVC to match PV {name}"

@@ -37,7 +37,7 @@ def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) 
         yield from missing_claim_origin(cause, objects)
         return
     origins = (
-        _terminating_claim_origin(claim)
+        _terminating_claim_origin(claim, objects)
         if claim.metadata.deletion_timestamp
         else _unbound_claim_origins(claim, objects)
     )
@@ -64,17 +64,17 @@ def _namesake_remarks(name: str, objects: ObjectStore) -> Iterator[Remark]:
         yield Remark("OtherNamespace", text)
 
 
-def _terminating_claim_origin(claim: PersistentVolumeClaim) -> Iterator[Origin]:
+def _terminating_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
     """Yield the explanation that a PVC is being deleted, with advice that saves the data if the PVC has a PV."""
-    keep_data_hint = (
-        f"To keep its data, set the reclaim policy of its PV to Retain now. Once PVC {claim.name} is gone, recreate "
-        "it with that PV as volumeName, and remove the PV's spec.claimRef"
-    )
-    yield Origin(
-        clause=f"its PVC {claim.name} is being deleted",
-        hint=keep_data_hint if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone",
-        commands=(retain_command(claim.spec.volume_name),) if claim.spec.volume_name else (),
-    )
+    hint = f"Once PVC {claim.name} is gone, recreate it"
+    commands = []
+    if claim.spec.volume_name:
+        hint += " with its PV as volumeName, and remove the PV's spec.claimRef"
+        volume = trace_claim(claim, objects).volume
+        if volume is None or volume.spec.persistent_volume_reclaim_policy != "Retain":
+            hint = f"To keep its data, set the reclaim policy of its PV to Retain now. {hint}"
+            commands.append(retain_command(claim.spec.volume_name))
+    yield Origin(clause=f"its PVC {claim.name} is being deleted", hint=hint, commands=tuple(commands))
 
 
 def with_claim_holders(origin: Origin, attempt: FailedAttempt) -> Origin:
@@ -120,7 +120,7 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
             if class_name
             else "has no StorageClass and no matching PV"
         )
-        hint = f"{_class_advice(claim, objects)}, or create a PV that matches it"
+        hint = _class_advice(claim, objects)
         if missing_default := missing_default_texts(claim, objects):
             problem = f"sets no storageClassName, and {missing_default.clause}"
             hint = missing_default.hint
@@ -151,13 +151,17 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
 
 
 def _class_advice(claim: PersistentVolumeClaim, objects: ObjectStore) -> str:
-    """Say how a PVC gets a StorageClass. Its class cannot be edited, but an unset one takes a later default."""
-    if not objects.has_any(StorageClass) and claim.spec.storage_class_name != "":
+    """Say how a PVC gets a volume. Its class cannot be edited, but an unset one takes a later default."""
+    if claim.spec.storage_class_name == "" and not objects.has_any(StorageClass):
+        return f"Create a PV that matches PVC {claim.name}"
+    if objects.has_any(StorageClass):
+        verb = "Recreate" if claim.metadata.creation_timestamp or claim.status.phase else "Create"
+        advice = f"{verb} PVC {claim.name} with the storageClassName of an existing class"
+    else:
         class_name = claim_class_name(claim)
         missing_class = f"StorageClass {class_name}" if class_name else "a default StorageClass"
-        return f"Install a provisioner and {missing_class} for PVC {claim.name} (the input has no class at all)"
-    verb = "Recreate" if claim.metadata.creation_timestamp or claim.status.phase else "Create"
-    return f"{verb} PVC {claim.name} with the storageClassName of an existing class"
+        advice = f"Install a provisioner and {missing_class} for PVC {claim.name} (the input has no class at all)"
+    return f"{advice}, or create a PV that matches it"
 
 
 def _ignored_template_remarks(
