@@ -33,10 +33,10 @@ CONTAINER_LISTS: Final = ("containers", "initContainers")
 # Typed fields are compared directly. Those that are only partly typed stay in the digest.
 TYPED_POD_FIELDS: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | {"serviceAccount"}
 TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
-_RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
+RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
 _SET_BY_KUEUE: Final = ("kueue.x-k8s.io/workload", "kueue.x-k8s.io/pod-suspending-parent")
-_IGNORED_ANNOTATIONS: Final = (_RESTARTED, *_SET_BY_KUEUE)
+_IGNORED_ANNOTATIONS: Final = (RESTARTED, *_SET_BY_KUEUE)
 _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "apiVersion": ("v1",),
     "defaultMode": (0o644,),

@@ -34,6 +34,7 @@ KEPT_ANNOTATIONS = frozenset(
         "karpenter.sh/disruption-cost",
         "karpenter.sh/do-not-disrupt",
         ACCEPT_RISKS,
+        "kubectl.kubernetes.io/restartedAt",
         "kubernetes.io/config.mirror",
         LIMIT_RANGER_ANNOTATION,
         "meta.helm.sh/release-name",

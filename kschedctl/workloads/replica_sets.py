@@ -20,7 +20,7 @@ from kschedctl.objects.apps import (
 from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
 from kschedctl.objects.meta import LabelSelector, ObjectMeta, TimedCondition
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
-from kschedctl.objects.template_digest import UNKNOWN_DIGEST, canonical_spec, compute_digest
+from kschedctl.objects.template_digest import RESTARTED, UNKNOWN_DIGEST, canonical_spec, compute_digest
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.names import NAME_LIMIT, generated_names, template_hash
 from kschedctl.workloads.pod_template import pod_from_template
@@ -161,6 +161,12 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
         new_template
     ):
         return True
+    restarted_at = new_template.metadata.annotations.get(RESTARTED)
+    if isinstance(new_template.spec, ManifestPodSpec) and restarted_at not in (
+        None,
+        old_template.metadata.annotations.get(RESTARTED),
+    ):
+        return True  # The digest omits that annotation, because most manifests do.
     old_digest = _template_digest(old_template)
     new_digest = _template_digest(new_template)
     if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):

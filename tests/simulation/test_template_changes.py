@@ -58,6 +58,8 @@ def cluster(cpu):
         pytest.param(web(env=[]), 1, id="env removed"),
         pytest.param(web(args=["-v"]), 1, id="args"),
         pytest.param(web(imagePullPolicy="Never"), 1, id="pull policy"),
+        pytest.param(web({"kubectl.kubernetes.io/restartedAt": "2026-01-01T00:00:00Z"}), 0, id="same restart"),
+        pytest.param(web({"kubectl.kubernetes.io/restartedAt": "2026-02-01T00:00:00Z"}), 1, id="new restart"),
         pytest.param(web({"checksum/config": "2"}), 1, id="annotation"),
         pytest.param(web(spec={"volumes": [{"name": "v", "configMap": {"name": "d"}}]}), 1, id="ConfigMap"),
         pytest.param(web(spec={"securityContext": {"runAsUser": 0}}), 1, id="zero that matters"),

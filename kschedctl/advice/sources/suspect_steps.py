@@ -36,6 +36,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.template_digest import RESTARTED
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
@@ -46,8 +47,7 @@ _MAX_GUESSES: Final = 6
 _MAX_WORKLOADS: Final = 6
 _FOR_NEW_PODS: Final = ("LimitRange", "ResourceClaimTemplate", "RuntimeClass")
 """The kinds whose changes do not reach a pod that exists."""
-_RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kschedctl.io/trial")
-"""The annotation of `kubectl rollout restart` would not do, because the comparison of templates ignores it."""
+_RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", RESTARTED)
 
 
 def _first_culprit(
@@ -241,7 +241,7 @@ def _default_consequence(step: ChangeStep) -> str:
 
 
 def _forced_rollouts(suspect: Suspect, question: TrialQuestion) -> Iterator[ChangeStep]:
-    """Yield a step that starts a rollout, for each workload whose pod template the suspect changes back.
+    """Yield a `kubectl rollout restart` step for each workload whose pod template the suspect changes back.
 
     These steps are only for the trial. Restoring the running template cancels the rollout, so no new pod would be
     tested, and an innocent change would seem to be the culprit.
