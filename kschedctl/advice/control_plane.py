@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.advice.definitions import required_object
-from kschedctl.objects.node import Node
+from kschedctl.causes.bystanders import is_control_plane
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.workloads.daemon_set import matches_node
@@ -16,7 +15,7 @@ from kschedctl.workloads.workload import WorkloadKey
 
 def spared_nodes(pod: Pod, workload: WorkloadKey, cluster: Store) -> frozenset[str]:
     """Return the control plane nodes, unless a workload runs there or selects them, or there are no other nodes."""
-    control_plane = [node for node in cluster.nodes if _has_role(node)]
+    control_plane = [node for node in cluster.nodes if is_control_plane(node)]
     names = frozenset(node.name for node in control_plane)
     if not names or len(names) == len(cluster.nodes) or workload.kind == "DaemonSet":
         return frozenset()
@@ -29,9 +28,3 @@ def changes_or_copies(changes: Sequence[Change], nodes: frozenset[str]) -> bool:
     """Return whether some changes edit one of the nodes, or add nodes like it."""
     targets = filter(None, map(required_object, changes))
     return any(target.kind == "Node" and target.name in nodes for target in targets)
-
-
-def _has_role(node: Node) -> bool:
-    if node.metadata.labels.get("kubernetes.io/role") == "master":  # kubectl still shows this older label as a role
-        return True
-    return not CONTROL_PLANE_ROLES.isdisjoint([*node.metadata.labels, *(taint.key for taint in node.spec.taints)])

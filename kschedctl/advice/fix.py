@@ -140,7 +140,7 @@ class Fix(Struct, frozen=True):
         cost: The relative effort, which ranks the fixes for one workload.
         verification: Where the pod goes, in a fix for one workload.
         trial_risk: The risk that simulations have shown, such as an evicted pod that stays pending.
-        is_from_cause: Whether the diagnosed cause itself has proposed the first step.
+        is_from_cause: Whether the diagnosed cause itself has proposed the first step, or is what it undoes.
         reach: How much passes with the fix.
         depends_on_order: Whether the fix works only in some orders of events.
         obstacle: Why the fix has failed its test, if it has.

@@ -61,7 +61,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     @cache
     def simulation_of(disruption: Disruption) -> FailedSimulation:
         return FailedSimulation(
-            Question(disruption.after_changes),
+            Question() if disruption.kind is DisruptionKind.NOW else Question(disruption.after_changes),
             lambda pod: pod.workload in keys,
             own_problem=lambda result: "" if keys.isdisjoint(affected_workloads(result)) else "affected",
         )

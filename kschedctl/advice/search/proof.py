@@ -95,7 +95,7 @@ class Judge:
         first = draft.steps[0]
         pod_trial = trials.pod_trials.get((first.subject, first.text)) if trials else None
         priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
-        fix = replace(fix, cost=self._costs[priced_kind])
+        fix = replace(fix, cost=self._costs[priced_kind], is_from_cause=draft.corrects_slip)
         if pod_trial is not None:
             fix = replace(fix, cost=pod_trial.cost, is_from_cause=pod_trial.is_from_cause)
         if trials and (pod := self._question.pod) and first.text and not draft.steps[1:]:

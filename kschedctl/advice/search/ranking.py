@@ -1,9 +1,9 @@
 """Order the fixes of a question by one rule, and leave out those that add nothing.
 
 A fix that loses data, uses the control plane or is otherwise disruptive comes last, and one with a lesser harm just
-before. Among the others, the correction of a mistake is first. If the headline blames a setting, the fixes that change
-a setting are next, ahead of those that find room or undo a change. Then a fix that stops no pod precedes one that
-does, and the cost of its first step decides the rest.
+before. Among the others, the correction of a mistake is first, and a fix that stops a service never precedes a safe
+one. If the headline blames a setting, the fixes that change a setting are next, ahead of those that find room or undo
+a change. The cost of the first step decides the rest, after the fixes that stop pods have moved back.
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ def ranked(
     # A user who sets the costs gets the order that follows from them.
     ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
     if costs == COSTS:
-        ordered = sorted(
-            fixes, key=partial(_preference, blames_setting=bool(causes) and all(map(_blames_setting, causes)))
-        )
+        blames_setting = bool(causes) and all(map(_blames_setting, causes))
+        has_safe_fix = any(fix.risk is Risk.SAFE for fix in fixes)
+        ordered = sorted(fixes, key=partial(_preference, blames_setting=blames_setting, has_safe_fix=has_safe_fix))
     best: list[Fix] = []
     for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
         is_new_approach = all(Approach.of(other.kinds[0]) is not Approach.of(fix.kinds[0]) for other in best)
@@ -61,6 +61,8 @@ def ranked(
 
 def _blames_setting(cause: BlockCause) -> bool:
     """Return whether a headline blames a setting, and not a lack of nodes or of room on them."""
+    if cause.code == "WholeJob":
+        return False
     if cause.names_fault or not isinstance(cause, FilterRejection):
         return cause.names_fault
     if cause.lead is not None and cause.lead.code == "Strategy":
@@ -77,10 +79,10 @@ def _only_finds_room(fix: Fix) -> bool:
     """Return whether a fix starts by adding, freeing or saving capacity, or by taking back a change that is meant."""
     kind = fix.kinds[0]
     is_for_room = kind in (FixKind.AUTOSCALE, FixKind.UNDO) or Trait.CAPACITY in kind.traits
-    return is_for_room and kind is not FixKind.UNCORDON and not fix.is_from_cause
+    return is_for_room and kind not in (FixKind.UNCORDON, FixKind.PRIORITY) and not fix.is_from_cause
 
 
-def _preference(fix: Fix, *, blames_setting: bool) -> tuple[object, ...]:
+def _preference(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> tuple[object, ...]:
     first = fix.steps[0]
     corrects_mistake = first.kind in MISTAKE_KINDS or _only_restores_lowered_requests(fix)
     return (
@@ -89,6 +91,7 @@ def _preference(fix: Fix, *, blames_setting: bool) -> tuple[object, ...]:
         len(fix.remaining),
         gives_way(fix.steps) and first.kind is not FixKind.EDIT,
         not corrects_mistake,
+        has_safe_fix and bool(first.losses),
         blames_setting and _only_finds_room(fix),
         first.kind is FixKind.PRIORITY,
         bool(first.losses),

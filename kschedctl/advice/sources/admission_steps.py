@@ -61,7 +61,6 @@ def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             needed = {limit.name: _round_quota(limit.name, limit.used + limit.requested) for _, limit in limits}
             steps.setdefault(quota.full_name, _quota_step(failures, quota, needed))
     if steps:
-        yield from _restored_defaults(trials, failures)
         yield tuple(steps.values())
 
 
@@ -72,11 +71,13 @@ def _round_quota(name: str, needed: Quantity) -> str:
     return str(needed)
 
 
-def _restored_defaults(trials: Trials, failures: Failures) -> Iterator[Steps]:
+def restored_default_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Propose to restore the LimitRange defaults that the running pods were given, if those defaults have changed.
 
     The quota was sized for the running pods. If only a LimitRange makes new pods larger, the LimitRange is at fault.
     """
+    if not any(pod.blocked_by_quota for pod in failures.pods):
+        return
     suspects = trials.question.what_changed.suspects(failures.pods[0].workload)
     fields = (suspect.evidence[0] for suspect in suspects)
     if any(field.owner.kind == "LimitRange" and field.source == WITNESSES for field in fields):

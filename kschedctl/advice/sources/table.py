@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.advice.question import Failures
-from kschedctl.advice.sources.admission_steps import quota_steps, request_steps
+from kschedctl.advice.sources.admission_steps import quota_steps, request_steps, restored_default_steps
 from kschedctl.advice.sources.cause_steps import cause_steps
 from kschedctl.advice.sources.limit_range_steps import limit_range_steps
 from kschedctl.advice.sources.new_node_steps import headroom_steps, node_steps
@@ -56,6 +56,7 @@ SOURCES: Final = (
     StepSource(pdb_steps, FixKind.PDB, has_alternatives=True),
     StepSource(overlap_steps, FixKind.PDB),
     StepSource(request_steps, FixKind.REQUEST),
+    StepSource(restored_default_steps, FixKind.REVERT),
     StepSource(quota_steps, FixKind.QUOTA),
     StepSource(limit_range_steps, FixKind.QUOTA, has_alternatives=True),
     StepSource(stale_pod_steps, FixKind.MOVE),

@@ -213,6 +213,10 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
     by_role: Mapping[str, int]
     available: int
 
+    def rules_out_more_nodes(self) -> bool:
+        """Return False, because the fault is a lack of room."""
+        return False
+
     def _amount_texts(self) -> _AmountTexts:
         """Format all amounts together, so that rounding does not make different amounts look equal."""
         total = sum(self.by_role.values())

@@ -166,6 +166,7 @@ class Holder(ReportObject, frozen=True, kw_only=True):
         bool, doc("Whether it is the node's only match for the pod's required affinity.")
     ] = False
     is_sibling: Annotated[bool, doc("Whether it has the same controller as the evaluated pod.")] = False
+    on_control_plane: Annotated[bool, doc("Whether its node is part of the control plane.")] = False
 
 
 class DeviceHolder(ReportObject, frozen=True, kw_only=True):

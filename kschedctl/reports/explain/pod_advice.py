@@ -78,6 +78,7 @@ def _move_step(report: Explanation) -> str:
         for holder in report.holders
         if holder.amount >= missing.get((holder.node, holder.resource), inf)
         and not (holder.stays or holder.is_sibling or holder.needed_by_affinity or holder.terminating)
+        and not (holder.on_control_plane and report.nodes[1:])
     ]
     if (holder := min(movable, key=lambda holder: (holder.priority, holder.amount), default=None)) is None:
         return ""

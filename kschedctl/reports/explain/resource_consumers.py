@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.bystanders import is_control_plane
 from kschedctl.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
@@ -105,6 +106,7 @@ def _consumer_report(decision: Decision, node: str, detail: FailureDetail, amoun
         terminating=record.pod.is_terminating,
         terminating_seconds=_terminating_seconds(decision, record),
         stays=is_daemon_set_pod(record.pod) or is_static_pod(record.pod),
+        on_control_plane=is_control_plane(decision.cluster.nodes.objects[decision.cluster.nodes.row_of[node]]),
         is_sibling=owner is not None
         and own is not None
         and (owner.kind, owner.name, record.namespace) == (own.kind, own.name, decision.pod.namespace),
