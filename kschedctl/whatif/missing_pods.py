@@ -5,12 +5,14 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.records import (
     Record,
     Records,
 )
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.store import Store
 from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
 from kschedctl.workloads.job import concurrent_pods
 from kschedctl.workloads.readiness import is_ready
@@ -46,13 +48,21 @@ def desired_count(workload: Workload) -> int:
     return concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload) or 0
 
 
+def is_serving(store: Store, pod: Pod) -> bool:
+    """Return whether a pod is ready. On a node that is down, its Ready condition is only the last known state."""
+    if not is_ready(pod):
+        return False
+    node = store.find(Node, pod.spec.node_name)
+    return node is None or not node.is_down
+
+
 def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | None]:
     """Count a workload's ready pods, and its desired ones if they are known."""
     workload = records.store.ownership.workload(key)
     desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
     # A simulated pod has no status, so only its missing node shows that it is pending.
     bound_pods = (pod for pod in records.store.descendant_pods(key) if pod.spec.node_name)
-    return sum(map(is_ready, bound_pods)), desired
+    return sum(is_serving(records.store, pod) for pod in bound_pods), desired
 
 
 def lacks_ready_pods(records: Records, shortfall: Shortfall) -> bool:

@@ -39,6 +39,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.whatif.missing_pods import Shortfall as Shortfall
 from kschedctl.whatif.missing_pods import desired_count as desired_count
+from kschedctl.whatif.missing_pods import is_serving
 from kschedctl.whatif.missing_pods import missing_count as missing_count
 from kschedctl.whatif.shortfall_wording import (
     failed_job_wording,
@@ -77,7 +78,7 @@ def find_shortfalls(
     unready_pods = [
         obj
         for obj in pods
-        if type(obj) is Pod and not is_ready(obj) and namespace in (None, obj.namespace)
+        if type(obj) is Pod and namespace in (None, obj.namespace) and not is_serving(records.store, obj)
         if not obj.is_terminal or is_ended_but_not_removed(obj)
     ]
     workloads = [

@@ -62,9 +62,9 @@ def doubts_about_present(result: SimulationResult) -> list[Shortfall]:
     waits = unexplained_waits(loaded_records(session.autoscaling.loaded), _loaded_shortfalls(session))
     doubts = [wait for wait in waits if wait.workload not in result.affected_workloads]
     for shortfall in _untouched(result, unstarted_in_question(result)):
-        # The start rule has judged the pods that exist, and queues and the control plane have their own checks.
+        # The start rule has judged the unready pods, and queues and the control plane have their own checks.
         has_own_check = shortfall.reason.stage is Stage.HOLD or shortfall.reason.code == CONTROLLER_STALLED
-        if not (shortfall.pods or has_own_check):
+        if all(map(is_ready, shortfall.pods)) and not has_own_check:
             doubts.append(shortfall)
     return doubts
 

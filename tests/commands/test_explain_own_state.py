@@ -69,11 +69,25 @@ def test_healthy_pod_passes_beside_a_crashing_one(owner):
     assert explain("one --strict-caveats", s.node("a2"), WEB, REPLICA_SET, AGENT, *pods).passed
 
 
-@pytest.mark.parametrize("fields", [CRASHING, {"on": "b1", "ready": False}])
+@pytest.mark.parametrize("fields", [CRASHING, {"on": "b1", "ready": False}, {"on": "b1"}])
 def test_pod_selector_workload_and_cluster_give_one_cause(fields):
     objects = [down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, **fields)]
     reports = [explain(arguments, *objects).report for arguments in ("one", "-l app=web", "deploy/web", "")]
     assert len({report["blocked"][0]["cause"]["reason"] for report in reports}) == 1
+
+
+@pytest.mark.parametrize("arguments", ["deploy/web", "deploy/web --node a1", "-l app=web", ""])
+@pytest.mark.parametrize(("node", "code"), [("b1", 1), ("a1", 0)])
+def test_ready_condition_does_not_count_on_a_dead_node(arguments, node, code):
+    result = explain(f"{arguments} --strict-caveats", down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node))
+    assert result.exit_code == code
+    assert all(item["running"]["ready"] == 1 - code for item in items(result) if item.get("running"))
+
+
+@pytest.mark.parametrize("node", ["a1", "b1"])
+def test_strict_simulation_of_the_present_notices_a_dead_node(node):
+    objects = [NODE, down("b1"), WEB, REPLICA_SET, s.pod("one", REPLICA_SET, on=node)]
+    assert ask("simulate --strict-caveats", objects, exit_codes=ANY_VERDICT).passed == (node == "a1")
 
 
 def test_starting_pod_does_not_hide_a_crashing_one_from_a_selector():

@@ -29,11 +29,12 @@ from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.missing_pods import is_serving
 from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.readiness import is_ready, revision_of
+from kschedctl.workloads.readiness import revision_of
 
 _HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
 """What can stop a pod merely because it is one too many."""
@@ -74,7 +75,7 @@ def running_pods(store: Store, key: WorkloadKey) -> RunningPods:
     all_pods = store.descendant_pods(key)
     terminating = [pod.name for pod in all_pods if pod.is_terminating]
     pods = [pod for pod in all_pods if pod.spec.node_name and not pod.is_terminating]
-    unready = [pod.name for pod in pods if not is_ready(pod)]
+    unready = [pod.name for pod in pods if not is_serving(store, pod)]
     node_names = [pod.spec.node_name for pod in pods]
     nodes = filter(None, (store.find(Node, name) for name in set(node_names)))
     zones = {node.name: node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels}
