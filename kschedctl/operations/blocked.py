@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -266,6 +266,7 @@ def with_blocked_pod(
     cluster: BlockedCluster,
     pod: Pod | PodRecord,
     found: BlockCause | AdmissionRejection | None = None,
+    choose_cause: Callable[[BlockedWorkload], BlockedWorkload] = lambda entry: entry,
 ) -> PodReportT:
     """List the workload of a single pod. A refusal comes first, since that pod reaches no scheduler."""
     key = workload_of_pod(report.pod)
@@ -288,5 +289,6 @@ def with_blocked_pod(
         entry = cause_of_reason(report.blocked_by.reason, key).entry()
     else:
         entry = blocked_by_finding(refusal or blockers[0], key)
-    entries = blocked_workloads([replace(entry, pod=as_unbound_pod(pod), pod_count=report.pod.count)], cluster)
+    entry = replace(choose_cause(entry), pod=as_unbound_pod(pod), pod_count=report.pod.count)
+    entries = blocked_workloads([entry], cluster)
     return replace(report, blocked_workloads=reports_with_facts(entries, cluster))

@@ -229,10 +229,11 @@ def _evaluate(
         if report.outcome == "Gated" and report.group is None:
             report = without_capacity_doubts(report)
     if report.verdict == "no":
-        from kschedctl.operations import blocked  # only a failure needs it
+        from kschedctl.operations import blocked  # only a failure needs these
+        from kschedctl.reports.explain.pod_cause import pod_cause
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
-        report = blocked.with_blocked_pod(report, settled, pod, rejection)
+        report = blocked.with_blocked_pod(report, settled, pod, rejection, partial(pod_cause, report))
     if report.verdict == "no" and evaluation_request.loaded_cluster.earlier is not None:
         from kschedctl.operations.since.single_pods import since_for_pod
 

@@ -267,6 +267,7 @@ _CLASSES = {
     "StuckTerminating": Case("explain", [*chains.NODES, *chains.CHAINS["volume"][1]]),
     "TooFewDomains": ask("gate", [web(3, **repelling("web", topologyKey=m.ZONE))]),
     "WebhookUnavailable": ask("explain", cluster=chains.webhook()),
+    "GroupBlocks": Case("explain", fixture("gang/cluster.yaml"), fixture("gang/too-big.yaml")),
     "WholeJob": training_job(),
     "WrongEffect": ask(
         "explain", [web(tolerations=[m.POOL_TAINT | {"effect": "NoExecute"}])], nodes=both_nodes(spec=TAINTED)

@@ -8,15 +8,35 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.workloads import WorkloadKey
+
+
+class GroupBlocks(StageCause, frozen=True, kw_only=True):
+    """The pod group with this `title` fails as a whole. `member` is what stops the evaluated pod."""
+
+    is_typed_by_code = True
+
+    title: str
+    member: BlockCause
+
+    def key(self) -> str:
+        """See `BlockCause.key`."""
+        return self.title
+
+    def settings(self) -> list[Setting]:
+        """See `BlockCause.settings`."""
+        return self.member.settings()
 
 
 def gang_wordings(pending: Sequence[TrackedPod], cluster: ClusterState) -> dict[WorkloadKey, Wording]:

@@ -11,7 +11,6 @@ from kschedctl.reports.blocked_by import blocked_by, workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present_model import OwnState
 from kschedctl.reports.explain.shortfalls import record_report
-from kschedctl.reports.model import Blocked
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.whatif.missing_pods import Shortfall
@@ -25,9 +24,6 @@ def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: S
     state = _pod_state(pod, is_stuck=shortfall is not None)
     if state is None:
         return report
-    if report.outcome == "Terminating":  # kube-scheduler skips such a pod, which says nothing about a new one
-        entries = [] if shortfall else [_as_terminating(entry, state) for entry in report.blocked_workloads]
-        report = replace(report, blocked_workloads=entries)
     if shortfall is None:
         if slow := slow_pod_wording(cluster.records, pod):
             caveat = caveat_of(waiting_finding(key_of(pod), slow), cluster.allowed_caveats)
@@ -36,18 +32,14 @@ def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: S
     from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs these
     from kschedctl.operations import blocked
 
-    if_recreated = report.blocked_workloads
+    # kube-scheduler skips a terminating pod, which says nothing about a new one.
+    if_recreated = [] if report.outcome == "Terminating" else report.blocked_workloads
     state = replace(state, name="failed" if pod.is_terminal else "stuck", blocked_by=blocked_by(shortfall.reason))
     report = replace(report, state=state, records=[record_report(shortfall.record)] if shortfall.record else [])
     entry = cause_of_reason(shortfall.reason, shortfall.workload).entry(1, pod)
     # The findings about a recreated pod are no cause of this one's state.
     own = blocked.with_blocked(replace(report, cluster=cluster.summary), blocked.blocked_cluster(cluster), [entry])
     return replace(report, blocked_workloads=[*own.blocked_workloads, *if_recreated])
-
-
-def _as_terminating(entry: Blocked, state: OwnState) -> Blocked:
-    evidence = ["It has been deleted, and stays until its containers have stopped and its finalizers are removed."]
-    return replace(entry, cause=replace(entry.cause, reason=state.text, names_workload=True, evidence=evidence))
 
 
 def _pod_state(pod: Pod, *, is_stuck: bool) -> OwnState | None:

@@ -4,37 +4,39 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.causes.base import BlockedWorkload, Remark
+from kschedctl.causes.stages.gangs import GroupBlocks
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.pod_group_sentences import group_title
-from kschedctl.reports.model import Blocked
-from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 
 
-def with_group_cause(entry: Blocked, group: GroupReport | None) -> Blocked:
-    """Give the group's failure as the reason. What the nodes say about this member becomes evidence."""
-    if group is None or entry.stage not in ("schedule", "hold") or (words := _group_wording(group)) is None:
+def as_group_member(entry: BlockedWorkload, group: GroupReport) -> BlockedWorkload:
+    """Choose between the cause of a group and that of its member. The other one becomes evidence."""
+    if entry.stage not in (Stage.SCHEDULE, Stage.HOLD) or (words := group_wording(group)) is None:
         return entry
-    cause = entry.cause
-    has_own_cause = entry.stage == "schedule" and cause.code not in set(BlockCode) and bool(cause.reason)
-    if has_own_cause and not group.victims and all(member.node is None for member in group.members):
-        # Not even one member fits, so the size of the group is not what matters.
-        return replace(entry, cause=replace(cause, evidence=[*cause.evidence, as_sentence(words.reason)]))
-    own_facts = [f"For the next pod, {cause.reason}."] if has_own_cause and not group.victims else []
-    worded = replace(
-        cause,
-        reason=words.reason,
-        names_workload=False,
-        evidence=[*own_facts, *words.evidence],
-        key=group_title(group),
-        next_step=words.advice,
-        commands=[],
+    member = entry.cause
+    if entry.stage is Stage.SCHEDULE and member.code not in set(BlockCode) and not group.victims:
+        if is_size_irrelevant(group):
+            return replace(entry, cause=member.with_remarks(Remark("PodGroup", words.reason)))
+        words = replace(words, evidence=(f"For the next pod, {member.text()}.", *words.evidence))
+    message = "; ".join(fact.text for fact in member.facts())
+    reason = BlockReason(entry.stage, member.code, None, message, wording=words)
+    cause = GroupBlocks(
+        code=member.precise_code, workload=entry.workload, reason=reason, title=group_title(group), member=member
     )
-    return replace(entry, cause=worded)
+    return replace(entry, cause=cause, general_code=member.code)
 
 
-def _group_wording(group: GroupReport) -> Wording | None:
+def is_size_irrelevant(group: GroupReport) -> bool:
+    """Return whether not even one member fits."""
+    return not group.victims and all(member.node is None for member in group.members)
+
+
+def group_wording(group: GroupReport) -> Wording | None:
+    """Word the failure of a group, if it has one of its own."""
     title = group_title(group)
     if group.outcome == "Gated":
         return _incomplete_wording(group)

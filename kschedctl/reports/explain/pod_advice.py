@@ -7,8 +7,8 @@ from math import inf
 from msgspec.structs import replace
 
 from kschedctl.objects.units import amount_phrase
-from kschedctl.reports.explain.group_cause import with_group_cause
 from kschedctl.reports.explain.model import Explanation, Holder
+from kschedctl.reports.explain.pod_group_sentences import group_title
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix
 from kschedctl.reports.model import Blocked
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -17,7 +17,7 @@ from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 def with_pod_advice(report: Explanation) -> Explanation:
     """Complete `blocked` with what only the report on a single pod knows."""
-    entries = [with_group_cause(_advised(entry, report), report.group) for entry in report.blocked_workloads]
+    entries = [_advised(entry, report) for entry in report.blocked_workloads]
     return replace(report, blocked_workloads=entries)
 
 
@@ -26,9 +26,8 @@ def _advised(entry: Blocked, report: Explanation) -> Blocked:
         return entry
     if report.simulated_answer() == "undecided":  # a check has found the cause, and not the scheduler
         return entry
-    if not report.cluster.nodes:
-        cause = replace(entry.cause, reason="the cluster has no nodes", next_step="Add a node")
-        return replace(entry, cause=cause)
+    if not report.cluster.nodes or (report.group and entry.cause.key == group_title(report.group)):
+        return entry
     advice = _specific_advice(report) or ("" if entry.cause.next_step else report.advice)
     if not advice:
         return entry

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.explain.group_cause import with_group_cause
+from kschedctl.reports.explain.group_cause import group_wording, is_size_irrelevant
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import volume_wording
 from kschedctl.reports.model import Blocked, BlockedCause
@@ -29,7 +29,7 @@ def worded_entries(report: Explanation | Preemption) -> list[Blocked]:
         entries = [Blocked(workload=named_workload(failure.workloads[0]), stage=failure.stage, cause=cause)]
     first, *others = entries
     first = replace(first, stage=first.stage or failure.stage)
-    return [with_group_cause(replace(first, cause=_from_older_keys(first, report)), report.group), *others]
+    return [replace(first, cause=_from_older_keys(first, report)), *others]
 
 
 def _from_older_keys(entry: Blocked, report: Explanation | Preemption) -> BlockedCause:
@@ -43,6 +43,9 @@ def _from_older_keys(entry: Blocked, report: Explanation | Preemption) -> Blocke
             return replace(entry.cause, evidence=evidence, next_step=next_step)
         if root_cause is None and not report.feasible:
             root_cause = cause_of_reasons(report.reasons)
+    group = report.group if entry.stage in ("schedule", "hold") else None
+    if group and (words := group_wording(group)) and not (root_cause and is_size_irrelevant(group)):
+        return replace(entry.cause, reason=words.reason, evidence=list(words.evidence), next_step=words.advice)
     if root_cause is None or entry.stage != "schedule":
         return replace(entry.cause, next_step=report.blocked_by.advice()) if report.blocked_by else entry.cause
     reason, *facts = root_cause.lines(with_detail=False)

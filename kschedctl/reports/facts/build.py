@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -102,7 +103,8 @@ def _present_facts(key: WorkloadKey, records: Records) -> WorkloadFacts:
 
 
 def _nodes(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[RejectingNodes]:
-    rejection = entry.cause if isinstance(entry.cause, FilterRejection) else None
+    cause = entry.cause.member if isinstance(entry.cause, GroupBlocks) else entry.cause
+    rejection = cause if isinstance(cause, FilterRejection) else None
     reasons = entry.reasons or (rejection.reasons if rejection else ())
     table = cluster.session.cluster.nodes
     for row in rejecting_nodes(reasons, rejection.narrowing.nodes if rejection else None, named(entry.workload)):
