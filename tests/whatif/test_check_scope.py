@@ -163,6 +163,16 @@ def test_replica_on_each_control_plane_node_waits_for_its_node(selector, is_poss
     assert (report["possible"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
 
 
+@pytest.mark.parametrize(("selector", "is_possible"), [(ROLE, True), ({"edge": "yes"}, False)])
+def test_replica_that_has_left_a_control_plane_node_waits_for_it(selector, is_possible):
+    first, *others = (labeled(node, selector) for node in nodes()[:3])
+    hosts = [node["metadata"]["name"] for node in others]
+    pods = app("api", *hosts, "", pod=m.one_per_node("api") | {"nodeSelector": selector})
+    report = Case("drain a1 --no-fixes", [first | {"spec": {"unschedulable": True}}, *others, *pods]).report()
+
+    assert (report["possible"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
+
+
 def test_platform_restores_its_guard_pods_between_the_steps_of_an_upgrade():
     guards = [
         labeled(m.pod(f"guard-{name}", m.pod_spec(10, nodeName=name), "openshift-etcd"), {"app": "guard"})

@@ -77,7 +77,7 @@ def drain_subject(report: Drain, answer: Answer) -> ScreenSubject:
         evidence=list(_evidence(report)),
         warnings=[*_stall_warnings(report, answer.blocked), *_loss_warnings(report)],
         is_qualified=bool(lost_count),
-        steps=list(_steps(report)),
+        steps=list(_steps(report, answer.blocked)),
     )
     if report.upgrade:
         subject = with_upgrade_subject(subject, report, report.upgrade)
@@ -153,7 +153,7 @@ def _loss_warnings(report: Drain) -> Iterator[str]:
     yield from preemption_warnings(report.evictions)
 
 
-def _steps(report: Drain) -> Iterator[NextStep]:
+def _steps(report: Drain, entries: Sequence[Blocked]) -> Iterator[NextStep]:
     """Yield the advice that is about the drain and not about a workload."""
     if passing := report.passes_with:
         yield _passing_step(passing, report.nodes)
@@ -165,7 +165,7 @@ def _steps(report: Drain) -> Iterator[NextStep]:
             yield NextStep([StepAction(instruction, ["That can restart the pods."])], "tested for this cause")
     if report.upgrade or not report.nodes[1:]:
         return
-    if report.deadlocks and any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending):
+    if report.deadlocks and _cordoned_nodes(entries):
         yield NextStep.untested("Try one node at a time, with --replace --max-surge 0 --max-unavailable 1")
     yield from _nodes_to_keep(report)
 

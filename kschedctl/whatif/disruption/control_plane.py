@@ -60,9 +60,12 @@ class ControlPlaneNodes:
         return ""
 
 
-def runs_on_each_control_plane_node(task: TrackedPod, api_state: ApiState) -> bool:
-    """Return whether a pending replica has nowhere to go by design: each other such node has one that runs."""
-    own_node = api_state.find(Node, task.running_on)
+def runs_on_each_control_plane_node(task: TrackedPod, api_state: ApiState, home: str = "") -> bool:
+    """Return whether a pending replica has nowhere to go by design: each other such node has one that runs.
+
+    `home` is its node if it was evicted before the simulation.
+    """
+    own_node = api_state.find(Node, home or task.running_on)
     if own_node is None or not _has_role(own_node) or not task.pending or not excludes_its_like(task):
         return False
     others = [node for node in api_state.nodes if node is not own_node and matches_node(task.pod.spec, node)]

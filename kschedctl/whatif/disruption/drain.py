@@ -89,7 +89,8 @@ class DrainSimulation(SimulationResult):
         if may_be_under_way:
             loaded_nodes = (self.api_state.original.find(Node, name) for name in nodes)
             self.already_cordoned += [node for node in loaded_nodes if node and node.spec.unschedulable]
-            self._already_pending_pods.difference_update(self._pending_for_cordon())
+            self._homes = self._pending_for_cordon()
+            self._already_pending_pods.difference_update(self._homes)
         self.nodes = tuple(nodes)
         start_seconds = simulator.loop.seconds
         self._cordon(nodes)
@@ -113,19 +114,20 @@ class DrainSimulation(SimulationResult):
         self.refusals: list[DrainRefusal] = []
         self.waiting_for_node: list[TrackedPod] = []
         self.already_cordoned: list[Node] = []
+        self._homes = dict[TrackedPod, str]()
 
-    def _pending_for_cordon(self) -> set[TrackedPod]:
-        """Return the pending pods that would run on the drained nodes if those were not cordoned already."""
+    def _pending_for_cordon(self) -> dict[TrackedPod, str]:
+        """Return the drained node on which each pending pod would run if it were not cordoned already."""
         replacements = {pod for pod in self._already_pending_pods if pod.pod.metadata.controller}
         names = [node.name for node in self.already_cordoned]
         if not (replacements and names):
-            return set()
+            return {}
         with self.simulator.fork() as fork:
             for name in names:
                 Cordon(name, cordoned=False).apply(fork.api_state)
             fork.settle()
-            returning = {pod.key for pod in fork.tasks if pod.node in names}
-        return {pod for pod in replacements if pod.key in returning}
+            returning = {pod.key: pod.node for pod in fork.tasks if pod.node and pod.node in names}
+        return {pod: returning[pod.key] for pod in replacements if pod.key in returning}
 
     def _cordon(self, nodes: Iterable[str]) -> None:
         requests = DrainRequests(self.api_state)
@@ -140,7 +142,9 @@ class DrainSimulation(SimulationResult):
         self.waves = drainer.waves
         self.tasks = self.simulator.tasks
         self.waiting_for_node += [
-            pod for pod in self.unscheduled if runs_on_each_control_plane_node(pod, self.api_state)
+            pod
+            for pod in self.unscheduled
+            if runs_on_each_control_plane_node(pod, self.api_state, self._homes.get(pod, ""))
         ]
         return drainer.pods
 
