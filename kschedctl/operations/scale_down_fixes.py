@@ -19,8 +19,9 @@ from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.json_patch import add_op, remove_op, to_document
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.questions import definitions_of, fixes_among
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
@@ -28,7 +29,7 @@ from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.simulate import SimulationSpec, simulate
@@ -146,6 +147,27 @@ def _loosen_pdb(blocker: ScaleDownReason, _: ScaleDownReport, api_state: ApiStat
         yield ChangeStep(FixKind.PDB, f"Set maxUnavailable: 1 in PDB {pdb.full_name}", changes=(patch,))
 
 
+def _add_pdbs(blocker: ScaleDownReason, _: ScaleDownReport, api_state: ApiState) -> Iterator[ChangeStep]:
+    if blocker.condition:  # Such pods time out, and need only patience.
+        return
+    keys = list(map(WorkloadKey.parse, blocker.workloads))
+    additions = []
+    for key in keys:
+        workload = api_state.ownership.workload(key)
+        is_name_taken = api_state.find(PodDisruptionBudget, key.name, key.namespace)
+        if not isinstance(workload, Deployment | StatefulSet) or workload.spec.selector is None or is_name_taken:
+            return
+        pdb = {
+            "apiVersion": "policy/v1",
+            "kind": "PodDisruptionBudget",
+            "metadata": {"name": key.name, "namespace": key.namespace},
+            "spec": {"maxUnavailable": 1, "selector": to_document(workload.spec.selector)},
+        }
+        additions.append(AddObject(pdb))
+    owners = f"{'each of ' if keys[1:] else ''}{format_names([key.full_name for key in keys])}"
+    yield ChangeStep(FixKind.PDB, f"Add a PDB with maxUnavailable: 1 for {owners}", changes=tuple(additions))
+
+
 def _template_annotations(blocker: ScaleDownReason, api_state: ApiState) -> dict[WorkloadKey, Mapping[str, str]]:
     """Return the pod annotations of each workload behind a blocker, or nothing unless a patch can roll out all."""
     by_workload: dict[WorkloadKey, Mapping[str, str]] = {}
@@ -162,5 +184,6 @@ _PROPOSALS: Final[dict[str, Callable[[ScaleDownReason, ScaleDownReport, ApiState
     "pod-annotation": _remove_pod_annotation,
     "local-storage": _mark_volumes_safe,
     "disabled": _enable_consolidation,
+    "system-pod": _add_pdbs,
     "pdb": _loosen_pdb,
 }

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
+from kschedctl.objects.phrases import format_names
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
@@ -14,6 +15,7 @@ from kschedctl.reports.suggest.next_step import step_of_fix
 from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
+_MAX_COMMANDS: Final = 3
 _NODE_POOL: Final = "nodepool.karpenter.sh"
 _REASONS: Final = {
     "not-initialized": "the node is not initialized",
@@ -41,7 +43,7 @@ _STEPS: Final = {
     "minimum-size": "Lower the minimum of {subject}, if it may have fewer nodes",
     "node-pool-budget": "Raise {field} of {subject}, or wait until it allows a disruption",
     "pod-annotation": "Remove the annotation {field} from the pods of {owner}, if they may be evicted",
-    "bare-pod": "Run {owner} under a controller, or delete it when it is done",
+    "bare-pod": "Run {owner} under a controller, or delete each such pod when it is done",
     "custom-controller": f'Annotate the pods of {{owner}} {SAFE_TO_EVICT}: "true", if they are recreated',
     "missing-controller": "Delete the orphaned pods of {subject}",
     "minimum-replicas": "Give {subject} more replicas, or lower {field}",
@@ -61,7 +63,10 @@ def reason_text(blocker: ScaleDownReason) -> str:
     template = _REASONS.get(blocker.code)
     if template is None or ("{owner}" in template and not blocker.pods):
         return blocker.message
-    text = _filled(template, blocker)
+    first, *others = _owners(blocker)
+    text = _filled(template, blocker, first)
+    if others and "{owner}" in template:
+        text += f" (also {format_names(others, 1)})"
     return f"{text} ({blocker.condition})" if blocker.condition else text
 
 
@@ -79,7 +84,8 @@ def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport) -> NextSt
     if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
     commands = map(shlex.join, _commands(blocker, report.node))
-    return NextStep.untested(_filled(_STEPS[_step_key(blocker)], blocker), *commands)
+    instruction = _filled(_STEPS[_step_key(blocker)], blocker, format_names(_owners(blocker)))
+    return NextStep.untested(instruction, *commands)
 
 
 def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
@@ -87,19 +93,23 @@ def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
         yield ["kubectl", "annotate", "node", node, f"{blocker.field}-"]
     elif blocker.subject.startswith("NodePool "):
         yield ["kubectl", "edit", _NODE_POOL, blocker.subject.removeprefix("NodePool ")]
-    elif _step_key(blocker) in _TEMPLATE_STEPS and blocker.workloads:
-        owner = WorkloadKey.parse(blocker.workloads[0])
-        if owner.kind in ("Deployment", "StatefulSet"):
-            yield ["kubectl", "edit", owner.kind.lower(), owner.name, "-n", owner.namespace]
+    elif _step_key(blocker) in _TEMPLATE_STEPS:
+        for owner in map(WorkloadKey.parse, blocker.workloads[:_MAX_COMMANDS]):
+            if owner.kind in ("Deployment", "StatefulSet"):
+                yield ["kubectl", "edit", owner.kind.lower(), owner.name, "-n", owner.namespace]
 
 
 def _step_key(blocker: ScaleDownReason) -> str:
     return blocker.field if blocker.field in _STEPS else blocker.code
 
 
-def _filled(template: str, blocker: ScaleDownReason) -> str:
+def _owners(blocker: ScaleDownReason) -> list[str]:
+    return list(map(short_title, blocker.workloads)) or blocker.pods or ["its workload"]
+
+
+def _filled(template: str, blocker: ScaleDownReason, owner: str) -> str:
     return template.format(
-        owner=next(iter([*map(short_title, blocker.workloads), *blocker.pods]), "its workload"),
+        owner=owner,
         subject=blocker.subject,
         cause=blocker.subject and f" ({blocker.subject})",
         origin=blocker.subject and f" that {blocker.subject} adds",

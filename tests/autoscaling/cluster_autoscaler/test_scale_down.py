@@ -1,5 +1,6 @@
 """Why a node does not scale down, in `drain` and in `plan --shrink`."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -230,3 +231,15 @@ def test_settings_that_keep_a_node_are_lifted_together_and_only_if_that_helps(ob
     changes = entry["fix"]["changes"] if entry["fix"] else []
     assert ([change["object"]["kind"] for change in changes], entry["fixFails"]) == (kinds, not kinds)
     assert all(change["commands"] for change in changes)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("in_tmp_path")
+def test_every_system_pod_that_keeps_a_node_is_named_and_gets_a_pdb():
+    names = ["dns", "tunnel"]
+    system = json.loads(json.dumps([obj for name in names for obj in app(name, "n1")]).replace("shop", "kube-system"))
+    cluster = [*GROUP, deployment(tag="v1.32.0"), *system]
+    (fix,) = cli.ask_json("explain node/n1", cluster).report["fixes"]
+    assert [change["object"]["name"] for change in fix["changes"]] == names
+    headline = cli.ask("explain node/n1 --no-fixes -q", cluster).text
+    assert all(name in headline for name in names)
