@@ -645,6 +645,7 @@ MOVED: Final = {
     "whatif.scenarios.checks:why_of": "_compat.simulation",
     "whatif.session": "simulation.session",
     "whatif.session:placed_anew": "simulation.session:as_unbound",
+    "whatif.rollout_spread:with_spread_per_revision": "_compat.rollouts",
     "whatif.updates.kept_spread": "whatif.rollout_spread",
     "whatif.updates.kept_spread:SpreadAtEnd": "whatif.rollout_spread:SpreadAfterRollout",
     "whatif.updates.kept_spread:broken_spreads": "whatif.rollout_spread:violated_spreads",

@@ -9,12 +9,15 @@ from msgspec.structs import replace
 
 from kschedctl._compat.runners import Runner
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.manifest_spec import with_pod_spec
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads import Workload
+from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
 
@@ -92,3 +95,22 @@ def replaced(workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod
     if isinstance(workload, Deployment):
         return list(old) if workload.spec.strategy and workload.spec.strategy.type == "Recreate" else []
     return [] if isinstance(workload, DaemonSet) and uses_on_delete_strategy(workload) else list(old)
+
+
+def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
+    """Add `pod-template-hash` to `matchLabelKeys` in the spread constraints of some Deployments."""
+    return [
+        _with_hash_match_label_key(obj) if isinstance(obj, Deployment) and workload_key(obj) in workloads else obj
+        for obj in objects
+    ]
+
+
+def _with_hash_match_label_key(workload: Deployment) -> Deployment:
+    template = workload.spec.template
+    constraints = tuple(
+        constraint
+        if HASH_LABEL in constraint.match_label_keys
+        else replace(constraint, match_label_keys=(*constraint.match_label_keys, HASH_LABEL))
+        for constraint in template.spec.topology_spread_constraints
+    )
+    return with_pod_spec(workload, replace(template.spec, topology_spread_constraints=constraints))

@@ -8,11 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kschedctl.objects.apps import Deployment
-from kschedctl.objects.manifest_spec import with_pod_spec
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
@@ -24,8 +21,15 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.own_nodes import own_nodes
-from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, domain_of, spread_rules, uneven_distribution
-from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.whatif.pod_distribution import (
+    PodDistribution,
+    SpreadSetting,
+    bound_pods,
+    domain_of,
+    spread_rules,
+    uneven_distribution,
+)
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _PLUGIN = PodTopologySpread.spec.name
@@ -125,20 +129,12 @@ def _domains_of(pods: Sequence[Pod], store: Store, topology_key: str) -> set[str
     return {domain_of(node, topology_key) for node in nodes}
 
 
-def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
-    """Add `pod-template-hash` to `matchLabelKeys` in the spread constraints of some Deployments."""
-    return [
-        _with_hash_match_label_key(obj) if isinstance(obj, Deployment) and workload_key(obj) in workloads else obj
-        for obj in objects
-    ]
+def can_count_per_revision(store: Store, workload: WorkloadKey, constraint: TopologySpreadConstraint) -> bool:
+    """Return whether `pod-template-hash` in `matchLabelKeys` would hide only a Deployment's own old pods.
 
-
-def _with_hash_match_label_key(workload: Deployment) -> Deployment:
-    template = workload.spec.template
-    constraints = tuple(
-        constraint
-        if HASH_LABEL in constraint.match_label_keys
-        else replace(constraint, match_label_keys=(*constraint.match_label_keys, HASH_LABEL))
-        for constraint in template.spec.topology_spread_constraints
-    )
-    return with_pod_spec(workload, replace(template.spec, topology_spread_constraints=constraints))
+    It also hides the pods of other workloads, and so switches off a constraint that several of them share.
+    """
+    selector = SpreadSetting(constraint, ()).selector
+    if workload.kind != "Deployment" or selector is None or HASH_LABEL in constraint.match_label_keys:
+        return False
+    return all(store.workload_of(pod) == workload for pod in store.pods_matching(workload.namespace, selector))

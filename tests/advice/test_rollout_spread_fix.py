@@ -3,7 +3,10 @@
 import pytest
 
 from kschedctl.operations import rollout_notes
+from tests.support import manifests as m
 from tests.support.builders import ZONE, node, pod
+from tests.support.check_clusters import app
+from tests.support.cli import ask_json
 
 LABELS = {"app": "web"}
 SPREAD = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
@@ -38,3 +41,15 @@ def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeyp
     (note,) = [note for note in report["notes"] if "ends unevenly" in note]
     assert code == 0
     assert ("matchLabelKeys" in note, note.endswith(label)) == (helps, helps)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("in_tmp_path")
+def test_constraint_that_workloads_share_keeps_counting_them_all():
+    rule = SPREAD | {"labelSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}}
+    fields = {"topologySpreadConstraints": [rule]}
+    cluster = [node("a", "a", cpu="64"), node("b", "b", cpu="2")]
+    cluster += [*app("one", "a", pod=fields), *app("two", "b", pod=fields)]
+    report = ask_json("simulate", cluster, [m.deployment("two", 1, m.pod_spec(600, **fields))]).report
+    (note,) = [note for note in report["notes"] if ZONE in note]
+    assert ("matchLabelKeys" in note, "maxSurge: 0" in note, "outage" in note) == (False, True, True)
