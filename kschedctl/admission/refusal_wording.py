@@ -17,6 +17,8 @@ from kschedctl.objects.units import format_quantity
 from kschedctl.objects.wording import Wording, describe_command, quotation
 
 _NAME: Final = r"[\w.-]{1,253}"
+_CERTIFICATE_ERROR: Final = "x509:"
+_LIST_WEBHOOKS: Final = "kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations"
 _MAX_INLINE: Final = 60
 _MAX_VIOLATIONS: Final = 180
 _INVALID_FIELD: Final = re.compile(r"(?:^|is invalid: )\[?((?:spec|metadata)\S*): (.*)", re.DOTALL)
@@ -152,19 +154,33 @@ def _webhook_denial(match: re.Match[str], _namespace: str) -> Wording:
     return Wording(
         *_denial(f"admission webhook {match[1]}", match[2].strip()),
         advice="Change the pod template as that message asks, or ask the webhook's owner for an exemption",
-        commands=("kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations",),
+        commands=(_LIST_WEBHOOKS,),
     )
 
 
 def _failed_webhook(match: re.Match[str], _namespace: str) -> Wording:
-    service = re.search(r"https://([\w-]+)\.([\w-]+)\.svc", match[2])
-    backend = f"the pods behind Service {service[2]}/{service[1]}" if service else "the server behind that webhook"
+    advice, commands = _webhook_repair(match[2])
+    verb = "does not trust" if _CERTIFICATE_ERROR in match[2] else "cannot reach"
     return Wording(
-        f"the API server cannot reach webhook {match[1]}, which must admit each pod",
+        f"the API server {verb} webhook {match[1]}, which must admit each pod",
         quotation("It failed calling the webhook", _CALL_PREFIX.sub("", match[2])),
-        f"Restore {backend}. The controller then retries by itself",
-        (describe_command("Service", service[2], service[1]),) if service else (),
+        advice,
+        commands,
     )
+
+
+def _webhook_repair(error: str) -> tuple[str, tuple[str, ...]]:
+    """Return the advice and the commands for the error of a webhook call."""
+    if _CERTIFICATE_ERROR in error:
+        return "Give the webhook a valid certificate for its DNS name, and the matching caBundle", (_LIST_WEBHOOKS,)
+    if (service := re.search(r"https://([\w-]+)\.([\w-]+)\.svc", error)) is None:
+        return "Restore the server behind that webhook. The controller then retries by itself", ()
+    name, namespace = service.groups()
+    if f'service "{name}" not found' in error:
+        alternative = "If its product was uninstalled, delete the webhook configuration"
+        return f"Restore Service {namespace}/{name}. {alternative}", (_LIST_WEBHOOKS,)
+    advice = f"Restore the pods behind Service {namespace}/{name}. The controller then retries by itself"
+    return advice, (describe_command("Service", namespace, name),)
 
 
 def _invalid_field(match: re.Match[str]) -> Wording:

@@ -71,7 +71,7 @@ def unbound_claim_wording(claim: str, node: str) -> Wording:
     return Wording(
         f"PVC {claim} waits for the scheduler to select a node, but nodeName bypasses the scheduler",
         ("Its StorageClass has volumeBindingMode: WaitForFirstConsumer.",),
-        f"Replace nodeName with the nodeSelector kubernetes.io/hostname={node}",
+        f"Replace nodeName with a nodeSelector for the kubernetes.io/hostname label of {node}",
     )
 
 

@@ -13,6 +13,7 @@ from kschedctl.simulation.recorded_evictions import PastEviction
 from kschedctl.simulation.records import Record, Records
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
+from kschedctl.workloads.controllers import is_recreated
 
 _JOB_FAILURES: Final = {
     "BackoffLimitExceeded": "it reached its backoffLimit",
@@ -31,10 +32,13 @@ def down_node_wording(records: Records, pod: Pod, node: Node) -> Wording:
             "Restore those nodes, starting with what they share, such as their network",
             commands,
         )
+    advice = f"Restore node {node.name}"
+    if is_recreated(pod):
+        advice += ". If it is permanently lost, delete the Node so that its pods are replaced"
     return Wording(
         f"its node {node.name} is not ready",
         (f"Pod {pod.name} is bound to that node.", *ready_quotation(records, node)),
-        f"Restore node {node.name}. If it is permanently lost, delete the Node so that its pods are replaced",
+        advice,
         commands,
     )
 

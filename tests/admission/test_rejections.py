@@ -273,9 +273,7 @@ def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command
     database = m.stateful_set("db", 1, r.SPEC, zonal=True)
     assert ask(f"{command} -c c.json", c=cluster, g=scenario({"drainable": "a1"}), m=database)[0] == 1
     step = " ".join(cli.run(*command.split(), "-c", "c.json").stdout.split()).partition("Next step:")[2]
-    advice = (
-        "resources.requests.storage to at" if "m.json" in command else "set priorityClassName to a class that exists"
-    )
+    advice = "resources.requests.storage to at" if "m.json" in command else "first, or correct priorityClassName"
     assert advice in step
 
 

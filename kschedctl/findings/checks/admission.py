@@ -394,8 +394,9 @@ def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
         return creation_step(culprit), [kubectl_on("create", culprit)]
     if check in (PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING):
         field = "priorityClassName" if check is PRIORITY_CLASS_MISSING else "runtimeClassName"
-        step = f"Set {field} to {violation.closest_name or 'a class that exists'}, or create {title_of(culprit)} first"
-        return step, [] if violation.closest_name else [f"kubectl get {culprit.kind.lower()}"]
+        if violation.closest_name:
+            return f"Set {field} to {violation.closest_name}, or create {title_of(culprit)} first", []
+        return f"Create {title_of(culprit)} first, or correct {field}", [f"kubectl get {culprit.kind.lower()}"]
     if check is NAMESPACE_NODE_SELECTOR:
         dry_run = f"kubectl run probe --image=busybox -n {quote(culprit.name)} --dry-run=server"
         return "", [f"{dry_run} -o 'jsonpath={{.spec.nodeSelector}}'"]

@@ -31,7 +31,7 @@ JOB_FAILS = register(
     Weight.BLOCKER,
     "A Job would fail instead of replacing its evicted pods. Uncertain for the victims of a single pod.",
     "{} would fail",
-    "Wait until the Job has finished, or give it a podFailurePolicy that ignores the DisruptionTarget condition",
+    "Wait until the Job has finished. New Jobs can ignore DisruptionTarget with a podFailurePolicy",
 )
 
 _JobCounts = Counter[tuple[str, str]]

@@ -351,7 +351,7 @@ def _binding_findings(
         backend = f"Service {service.namespace}/{service.name}" if service else "the webhook"
         problem = "cannot be called"
         step = (
-            f"Make {backend} reachable from the API server (check its pods and the network). If pods may be bound "
+            f"Correct the recorded error, so that the API server can call {backend}. If pods may be bound "
             "without the webhook, set its failurePolicy to Ignore or narrow its namespaceSelector"
         )
     configuration = (

@@ -108,7 +108,7 @@ def missing_claims(created: CreatedPods) -> Iterator[Finding]:
                     f"{requested.workload.in_words} uses PVC {source.claim_name}, which does not exist",
                     [WorkloadKey("PersistentVolumeClaim", pod.namespace, source.claim_name)],
                     blocks=[requested.workload],
-                    next_step=f"Create PVC {source.claim_name}, or set claimName to one that exists",
+                    next_step=f"Create PVC {source.claim_name}, or correct claimName",
                 )
 
 

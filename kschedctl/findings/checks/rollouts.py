@@ -70,7 +70,7 @@ QUOTA_BACKOFF = register(
     Weight.UNKNOWN,
     "A ResourceQuota rejects a workload's pods for so long that its controller may retry only after many minutes.",
     "a quota may stall {}",
-    "Raise the ResourceQuota to cover the surge pods, or roll out with maxSurge: 0",
+    "Raise the ResourceQuota to cover the old and new pods together",
 )
 _START_SECONDS: Final = 10
 """The assumed time until a new pod is ready."""

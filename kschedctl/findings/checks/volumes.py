@@ -192,7 +192,6 @@ def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[Workload
             "With volumeBindingMode WaitForFirstConsumer, a PVC stays Pending until the scheduler picks a node.",
             "A pod with nodeName bypasses the scheduler, so this one never starts.",
         ],
-        next_step=f"Replace nodeName with the nodeSelector kubernetes.io/hostname: {pod_record.pod.node_name}",
         blocks=workloads,
         settings=[Setting(path="/spec/nodeName", value=pod_record.pod.node_name)],
     )

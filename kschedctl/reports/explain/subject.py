@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, lower_first
+from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
@@ -104,6 +105,9 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
             warnings=list(map(as_sentence, _warnings(report))),
             failures=unevaluated_failures(report, report.advice),
         )
+        if report.scheduled and report.verdict != "no" and _is_untried(report):
+            step = NextStep.untested("If it stays pending, check that its scheduler runs")
+            subject = replace(subject, steps=[step])
         if report.verdict == "no" and report.scheduled:
             # Another stage stops the pod, so the reasons for the scheduler's choice would read as a pass.
             is_refused = any(entry.stage in ("apply", "create") for entry in report.blocked_workloads)
@@ -113,6 +117,13 @@ def _pod_subject(report: Explanation) -> ScreenSubject:
         # A node is often cordoned because it is broken.
         subject = replace(subject, evidence=[*subject.evidence, f"Node {state.node} is cordoned."])
     return subject
+
+
+def _is_untried(report: Explanation) -> bool:
+    """Return whether a pod fits as the cluster is, but has had no attempt, and no finding says why."""
+    is_explained = any(caveat.code == "control-plane-stalled" for caveat in report.cluster.caveats)
+    is_queued = report.queue is not None and report.queue.queue == "Active"
+    return is_queued and not (is_explained or report.cluster.changes or report.cluster.scale_up)
 
 
 def explain_answer(report: Explanation) -> Answer:

@@ -120,7 +120,7 @@ def _spread_cause(
     if had_old_pods and constraint.max_skew <= max_skew and HASH_LABEL not in constraint.match_label_keys:
         return (
             "its spread constraint also counts the old pods during the rollout",
-            f"Add matchLabelKeys: [{HASH_LABEL}] to that constraint",
+            f"{first} add matchLabelKeys: [{HASH_LABEL}] to that constraint",
         )
     if constraint.when_unsatisfiable != "DoNotSchedule":
         return (
