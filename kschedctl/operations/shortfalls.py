@@ -40,7 +40,7 @@ from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.whatif.missing_pods import is_serving, lacks_ready_pods, ready_and_desired
+from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired, unready_among
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
 from kschedctl.workloads import WorkloadKey
@@ -279,8 +279,8 @@ class StuckWorkloads:
         if is_missing and (workload := store.ownership.workload(key)):
             return next_pod(self._records, workload)
         if key not in self._unready_pods:
-            unready = (pod for pod in store.descendant_pods(key) if not is_serving(store, pod))
-            self._unready_pods[key] = next(unready, None)
+            unready = unready_among(store, store.descendant_pods(key))
+            self._unready_pods[key] = next(iter(unready), None)
         return self._unready_pods[key]
 
     def _queued_workloads(self) -> list[WaitingWorkload]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
@@ -48,12 +50,11 @@ def desired_count(workload: Workload) -> int:
     return concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload) or 0
 
 
-def is_serving(store: Store, pod: Pod) -> bool:
-    """Return whether a pod is ready. On a node that is down, its Ready condition is only the last known state."""
-    if not is_ready(pod):
-        return False
-    node = store.find(Node, pod.spec.node_name)
-    return node is None or not node.is_down
+def unready_among(store: Store, pods: Sequence[Pod]) -> list[Pod]:
+    """Return the pods that are not ready. On a node that is down, a Ready condition is only the last known state."""
+    nodes = (store.find(Node, name) for name in {pod.spec.node_name for pod in pods})
+    down = {node.name for node in nodes if node and node.is_down}
+    return [pod for pod in pods if pod.spec.node_name in down or not is_ready(pod)]
 
 
 def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | None]:
@@ -61,8 +62,8 @@ def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | No
     workload = records.store.ownership.workload(key)
     desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
     # A simulated pod has no status, so only its missing node shows that it is pending.
-    bound_pods = (pod for pod in records.store.descendant_pods(key) if pod.spec.node_name)
-    return sum(is_serving(records.store, pod) for pod in bound_pods), desired
+    bound_pods = [pod for pod in records.store.descendant_pods(key) if pod.spec.node_name]
+    return len(bound_pods) - len(unready_among(records.store, bound_pods)), desired
 
 
 def lacks_ready_pods(records: Records, shortfall: Shortfall) -> bool:

@@ -39,8 +39,8 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.whatif.missing_pods import Shortfall as Shortfall
 from kschedctl.whatif.missing_pods import desired_count as desired_count
-from kschedctl.whatif.missing_pods import is_serving
 from kschedctl.whatif.missing_pods import missing_count as missing_count
+from kschedctl.whatif.missing_pods import unready_among
 from kschedctl.whatif.shortfall_wording import (
     failed_job_wording,
     stalled_wording,
@@ -75,12 +75,13 @@ def find_shortfalls(
     it failed.
     """
     pods = records.objects if only is None else records.store.descendant_pods(only, finished=True)
-    unready_pods = [
+    live_pods = [
         obj
         for obj in pods
-        if type(obj) is Pod and namespace in (None, obj.namespace) and not is_serving(records.store, obj)
+        if type(obj) is Pod and namespace in (None, obj.namespace)
         if not obj.is_terminal or is_ended_but_not_removed(obj)
     ]
+    unready_pods = unready_among(records.store, live_pods)
     workloads = [
         workload
         for workload in records.workloads

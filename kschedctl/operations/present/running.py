@@ -29,7 +29,7 @@ from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.missing_pods import is_serving
+from kschedctl.whatif.missing_pods import unready_among
 from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.workloads import WorkloadKey
@@ -75,7 +75,7 @@ def running_pods(store: Store, key: WorkloadKey) -> RunningPods:
     all_pods = store.descendant_pods(key)
     terminating = [pod.name for pod in all_pods if pod.is_terminating]
     pods = [pod for pod in all_pods if pod.spec.node_name and not pod.is_terminating]
-    unready = [pod.name for pod in pods if not is_serving(store, pod)]
+    unready = [pod.name for pod in unready_among(store, pods)]
     node_names = [pod.spec.node_name for pod in pods]
     nodes = filter(None, (store.find(Node, name) for name in set(node_names)))
     zones = {node.name: node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels}
