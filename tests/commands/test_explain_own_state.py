@@ -4,6 +4,7 @@ import pytest
 
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.cases import Case, patched
 from tests.support.cli import ANY_VERDICT, ask, ask_json
 
 WEB, REPLICA_SET = s.deployment("web")
@@ -199,3 +200,15 @@ def test_spread_counts_the_workloads_that_share_it(second_node, is_uneven):
     result = explain("deploy/first --strict-caveats", *objects)
     assert (result.exit_code, bool(result.report["running"].get("uneven"))) == (0, is_uneven)
     assert not is_uneven or not result.report["running"]["uneven"]["fixes"]
+
+
+@pytest.mark.parametrize(("policy", "count"), [("OrderedReady", 2), ("Parallel", 0)])
+def test_pods_that_wait_for_an_unready_replica_are_counted(policy, count):
+    stateful_set = m.stateful_set("db", 3, s.SPEC, podManagementPolicy=policy)
+    unready = patched(
+        s.pod("db-0", stateful_set, on="a1"), status={"conditions": [{"type": "Ready", "status": "False"}]}
+    )
+
+    report = Case("explain sts/db -n shop", [s.node("a1"), m.storage_class(), stateful_set, unready]).run().report
+
+    assert [item["running"]["heldBack"] for item in report.get("items", [report]) if item["running"]] == [count]

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.admission.quota import missing_required_resources
 from kschedctl.causes.base import named
 from kschedctl.findings.subjects import ClusterInput
+from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -35,6 +36,7 @@ from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.readiness import revision_of
+from kschedctl.workloads.stateful_set import creates_in_order
 
 _HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
 """What can stop a pod merely because it is one too many."""
@@ -79,10 +81,14 @@ def running_pods(store: Store, key: WorkloadKey) -> RunningPods:
     node_names = [pod.spec.node_name for pod in pods]
     nodes = filter(None, (store.find(Node, name) for name in set(node_names)))
     zones = {node.name: node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels}
+    workload = store.ownership.workload(key)
+    is_ordered = isinstance(workload, StatefulSet) and creates_in_order(workload)
+    desired = _desired_pods(store, key)
     return RunningPods(
         workload=named(key),
         ready=len(pods) - len(unready),
-        desired=_desired_pods(store, key),
+        desired=desired,
+        held_back=max(0, (desired or 0) - len(all_pods)) if is_ordered and unready else 0,
         nodes=_counted(node_names),
         zones=_counted([zones[name] for name in node_names if name in zones]),
         unready=unready,

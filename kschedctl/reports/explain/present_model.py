@@ -61,6 +61,7 @@ class RunningPods(ReportObject, frozen=True, kw_only=True):
     lacks_only_headroom: Annotated[
         bool, doc("Whether it has all its pods and could replace one, although one more does not fit.")
     ] = False
+    held_back: Annotated[int, doc("The pods that OrderedReady creates only once the `unready` ones are ready.")] = 0
     uneven: Annotated[UnevenPods | None, doc("Set if the pods are uneven.")] = None
 
 

@@ -90,7 +90,8 @@ def _refusals(workload: str, answer: Answer) -> Iterable[tuple[str, str]]:
             scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
             scope += scenario and f' in scenario "{scenario}"'
             for reason in group.reasons:
-                text = f"{'Unknown' if reason.code == 'unknown' else 'None'}{scope}: {reason.message}"
+                subject = "it " if reason.message.startswith(("is ", "has ")) else ""
+                text = f"{'Unknown' if reason.code == 'unknown' else 'None'}{scope}: {subject}{reason.message}"
                 refusals.setdefault((reason.pool, reason.message), (reason.pool or "<all>", text))
     return refusals.values()
 

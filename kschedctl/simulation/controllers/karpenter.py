@@ -79,7 +79,12 @@ class KarpenterInputs:
         for pool in api_state.all(NodePool):
             if state := unusable_reason(pool) or _failed_domain_state(api_state, pool):
                 reason = _no_node_reason(NoScaleUpCode.UNAVAILABLE, state, pool.name)
-                self.unusable_pools.append(replace(reason, clause=f"it {state}"))
+                remedy = (
+                    ""
+                    if pool.is_ready
+                    else f"Correct what the conditions of NodePool {pool.name} and its node class report"
+                )
+                self.unusable_pools.append(replace(reason, clause=f"it {state}", remedy=remedy))
             elif pool_problem := _node_class_problem(api_state, pool):
                 self.unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
             else:
