@@ -9,7 +9,7 @@ from kschedctl.causes.bystanders import is_control_plane
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.workloads.workload import WorkloadKey
 
 
@@ -20,8 +20,8 @@ def spared_nodes(pod: Pod, workload: WorkloadKey, cluster: Store) -> frozenset[s
     if not names or len(names) == len(cluster.nodes) or workload.kind == "DaemonSet":
         return frozenset()
     runs_there = any(replica.spec.node_name in names for replica in cluster.descendant_pods(workload))
-    selected = {node.name for node in cluster.nodes if matches_node(pod.spec, node)}
-    return frozenset() if runs_there or (selected and selected <= names) else names
+    demands = node_demands(pod, cluster.find)
+    return frozenset(node.name for node in control_plane if not (runs_there or demands.singles_out(node)))
 
 
 def changes_or_copies(changes: Sequence[Change], nodes: frozenset[str]) -> bool:

@@ -24,9 +24,12 @@ from kschedctl.operations.questions import failures_of_checks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.changes import Change, Delete, Scale
+from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
+from kschedctl.whatif.changes.object_changes import reference_key
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -92,7 +95,25 @@ class AskedPods(Struct, frozen=True, dict=True):
     @cached_property
     def simulation(self) -> FailedSimulation:
         """The simulation that must pass."""
-        return FailedSimulation(Question(), lambda pod: pod.workload in self.workloads, own_problem=self._problem)
+        return FailedSimulation(
+            Question(self._simulate), lambda pod: pod.workload in self.workloads, own_problem=self._problem
+        )
+
+    def _simulate(self, session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
+        """Leave out the additional replica of a workload with pending pods, if a fix only adds nodes.
+
+        Those pods are then still pending when the command runs again, and it tries the additional one without them.
+        """
+        store = self.cluster.records.store
+
+        def stands_for_pending_pod(change: Change) -> bool:
+            pods = store.descendant_pods(reference_key(change.workload)) if isinstance(change, Scale) else ()
+            return any(not (pod.spec.node_name or pod.is_terminating) for pod in pods)
+
+        added = spec.changes[len(self.spec(store).changes) :]
+        if added and all(isinstance(change, AddNode) for change in added):
+            spec = replace(spec, changes=[change for change in spec.changes if not stands_for_pending_pod(change)])
+        return simulate(session, options, spec)
 
     def _problem(self, result: SimulationResult) -> str:
         """A rival that stays pending neither fails the question nor hides a stuck rollout."""
@@ -129,9 +150,7 @@ class AskedPods(Struct, frozen=True, dict=True):
                 changes += [Delete(Reference("Pod", pod.namespace, pod.name).path)] if is_replaced else []
             elif workload is not None and workload.from_cluster:
                 key = WorkloadKey(workload.kind, workload.namespace, workload.name)
-                if any(not (pod.spec.node_name or pod.is_terminating) for pod in store.descendant_pods(key)):
-                    resumed += [key] if key.kind in _ROLLOUT_KINDS else []  # A pending pod stands for the new one.
-                elif isinstance(obj := store.ownership.workload(key), _SCALABLE):
+                if isinstance(obj := store.ownership.workload(key), _SCALABLE):
                     changes.append(Scale(Reference(*key).path, (replica_count(obj) or 0) + 1))
         return SimulationSpec(
             manifests=list(filter(self.applies, self.release.objects)),

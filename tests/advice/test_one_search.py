@@ -119,3 +119,8 @@ def test_commands_agree_on_the_first_step(name):
     )
 
     assert others == [first, first]
+
+
+@pytest.mark.slow
+def test_waiting_is_no_fix_for_a_pod_that_is_stuck_terminating():
+    assert ["wait"] not in [fix["kinds"] for fix in searched_fixes(causes.CASES["StuckTerminating"])]

@@ -139,7 +139,9 @@ class Judge:
             return replace(fix, reach=FixReach.ONE_POD)
         else:
             fix = limited_by(fix, STILL_FAILS)
-        if trials.question.is_about_one_pod and fix.verification.victims:
+        # A live workload rolls out before the command looks at a pod, so by then its preemptions are over.
+        is_rolled_out = pod.target.file is None and pod.workload.kind in ("Deployment", "StatefulSet", "DaemonSet")
+        if trials.question.is_about_one_pod and fix.verification.victims and not is_rolled_out:
             return limited_by(fix, STILL_FAILS)
         if pod.represents_identical_bare_pods and not fix.is_complete:
             return replace(fix, reach=FixReach.ONE_POD)

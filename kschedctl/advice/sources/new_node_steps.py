@@ -35,6 +35,7 @@ from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.uneven_labels import selected_label_keys
 
 _MAX_MIXES: Final = 12
 """How many combinations of node counts one search may simulate."""
@@ -54,9 +55,10 @@ def node_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     yield from _fewest_nodes(trials, failures, _planned_types(trials.question.spec))
     node_types = _addable_node_types(failures, nodes)
     yield from _fewest_nodes(trials, failures, node_types)
-    # A pool may lack just the zone that a volume or a spread constraint needs.
+    # A pool may lack just the zone that a volume or a spread constraint needs. A selector can be changed.
     zones = tuple(sorted(selectable_zones(nodes) - failures.closed_zones))
-    if zones and any(node_type.zones and node_type.zones != zones for node_type in node_types):
+    needs_zone = any(ZONE not in selected_label_keys(pod.pod.spec) for pod in failures.pods)
+    if zones and needs_zone and any(node_type.zones and node_type.zones != zones for node_type in node_types):
         yield from _fewest_nodes(trials, failures, [replace(node_type, zones=zones) for node_type in node_types])
 
 

@@ -41,6 +41,7 @@ from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits
 from kschedctl.workloads import WorkloadKey, replica_count
@@ -166,7 +167,7 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """
     former_nodes = {pod.running_on for pod in failures.pods}
     spare_nodes = _spare_cordoned_nodes(failures, former_nodes)
-    if not spare_nodes or failures.are_misconfigured:
+    if not spare_nodes or (failures.workloads and failures.are_misconfigured):
         return
     # The user's changes come before those of a fix, and may have removed a node.
     simulation, failed_result = failures.failing[0]
@@ -198,13 +199,15 @@ def _spare_cordoned_nodes(failures: Failures, former_nodes: Container[str | None
     for pod in failures.pods[:1]:
         closed_nodes = closed_nodes | spared_nodes(pod.pod, pod.workload, failures.definitions.cluster)
     retired = retired_pools(cluster.nodes.objects)
+    # Two drains can wait for each other through a PDB, and then one of them has to give way.
+    is_deadlock = any(isinstance(result, DrainSimulation) and result.awaited_pods for _, result in failures.failing)
     names = []
     for row, node in enumerate(cluster.nodes.objects):
         if not node.spec.unschedulable or node.name in closed_nodes or node_pool(node) in retired:
             continue
         is_healthy = all(taint.key == CORDON_TAINT or taint in lasting_taints(node) for taint in node.spec.taints)
         pods = (cluster.pods.records[pod_id].pod for pod_id in cluster.usage.pods[row])
-        if is_healthy and (node.name in former_nodes or all(map(is_daemon_set_pod, pods))):
+        if is_healthy and (is_deadlock or node.name in former_nodes or all(map(is_daemon_set_pod, pods))):
             names.append(node.name)
     return names
 

@@ -28,6 +28,8 @@ from kschedctl.scheduler.cache.node_rows import HypotheticalRows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import PreFilterPhase
+from kschedctl.simulation.api_state import TERMINATION_GRACE
+from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.changes.changes import Scale
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.deletion_order import replica_deletion_order
@@ -120,7 +122,7 @@ class _RemovalTrial:
     def wait_for_terminating(self) -> Iterator[CandidateStep]:
         """Propose waiting, for up to two nodes on which the pod fits once their terminating pods are gone."""
         terminating_per_node = [
-            [pod_id for pod_id in pod_ids if self._pod_records[pod_id].pod.is_terminating]
+            [pod_id for pod_id in pod_ids if self._is_about_to_end(self._pod_records[pod_id])]
             for pod_ids in self._pod_ids_per_node
         ]
         if not any(terminating_per_node):
@@ -137,6 +139,15 @@ class _RemovalTrial:
                     tuple(_pod_eviction(pod_record, will_be_recreated=False) for pod_record in pod_records),
                     node_row=row,
                 )
+
+    def _is_about_to_end(self, record: PodRecord) -> bool:
+        """Return whether a pod is terminating and not yet overdue. Waiting does not end one that is stuck."""
+        if not record.pod.is_terminating:
+            return False
+        records = loaded_records(self._context.session.autoscaling.loaded)
+        loaded = records.store.pod((record.namespace, record.name))
+        deleted_at = loaded.metadata.deletion_timestamp if loaded else None
+        return not (deleted_at and records.is_older(TERMINATION_GRACE, deleted_at))
 
     def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[CandidateStep]:
         """Propose each pod whose eviction alone lets the pending pod fit, the least important pod first.

@@ -25,7 +25,8 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
     statement = first.statement
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
-    awaits_nodes = bool(subject.uncounted_nodes) and first.is_about_scheduling
+    recurs_on_new_nodes = any(entry.cause.code == "NodeAgent" for entry in first.entries)
+    awaits_nodes = bool(subject.uncounted_nodes) and first.is_about_scheduling and not recurs_on_new_nodes
     if awaits_nodes:
         # The verdict is no, but the headline must not alarm someone whose cluster resolves this by itself.
         headline = f"until {subject.uncounted_nodes}, {as_clause(headline)}"
