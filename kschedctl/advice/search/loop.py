@@ -50,9 +50,10 @@ class _Search:
         self._question = question
         self._limits = limits
         self._drafts: list[Draft] = []
-        self._start = _reproduced_failures(question)
+        # For one pod, the sources cost a further simulation, which is often not needed.
+        self._start = None if question.pod else _reproduced_failures(question)
         self.blocked = question.outcome.remaining.union(question.outcome.refused)
-        if self._start is not None and question.pod is None:
+        if self._start is not None:
             self.blocked |= self._start.blocked
         self.judge = Judge(question, self.blocked, costs)
         self._builder = DraftBuilder(question, limits, self.judge)
@@ -60,8 +61,16 @@ class _Search:
     def run(self) -> list[Draft]:
         """Try the steps that the question brings along, and those of the sources."""
         self._try_options()
-        if self._question.pod and self._question.trials:
-            self._try_candidates(self._question.pod, self._question.trials)
+        if (pod := self._question.pod) and (trials := self._question.trials):
+            has_own_budget = trials.question.is_about_one_pod and trials.runs_left >= MIN_RUNS
+            self._try_candidates(pod, trials)
+            may_find_better = trials.question.session.has_autoscaler or trials.question.what_changed.suspects(
+                pod.workload
+            )
+            if may_find_better or not self._harmless:
+                if has_own_budget:
+                    trials.allow(self._limits.max_scheduled_pods)
+                self._start = _reproduced_failures(self._question)
         if self._start is not None:
             self._try_sources(self._start)
         return self._drafts

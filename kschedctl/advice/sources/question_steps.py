@@ -186,7 +186,14 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     else:
         noun = "empty nodes" if former_nodes.isdisjoint(used_nodes) else "nodes"
         text = f"Uncordon {len(used_nodes)} {noun} ({format_names(used_nodes, 2)})"
-    yield (ChangeStep(FixKind.UNCORDON, text, changes=tuple(Cordon(name, cordoned=False) for name in used_nodes)),)
+    order = "First stop any drain there, or let its maintenance end." if _is_drain_deadlock(failures) else ""
+    changes = tuple(Cordon(name, cordoned=False) for name in used_nodes)
+    yield (ChangeStep(FixKind.UNCORDON, text, changes=changes, consequence=order),)
+
+
+def _is_drain_deadlock(failures: Failures) -> bool:
+    """Return whether a drain waits for pending pods. If they need a node that another drain has, that must stop."""
+    return any(isinstance(result, DrainSimulation) and result.awaited_pods for _, result in failures.failing)
 
 
 def _spare_cordoned_nodes(failures: Failures, former_nodes: Container[str | None]) -> list[str]:
@@ -199,8 +206,7 @@ def _spare_cordoned_nodes(failures: Failures, former_nodes: Container[str | None
     for pod in failures.pods[:1]:
         closed_nodes = closed_nodes | spared_nodes(pod.pod, pod.workload, failures.definitions.cluster)
     retired = retired_pools(cluster.nodes.objects)
-    # Two drains can wait for each other through a PDB, and then one of them has to give way.
-    is_deadlock = any(isinstance(result, DrainSimulation) and result.awaited_pods for _, result in failures.failing)
+    is_deadlock = _is_drain_deadlock(failures)
     names = []
     for row, node in enumerate(cluster.nodes.objects):
         if not node.spec.unschedulable or node.name in closed_nodes or node_pool(node) in retired:

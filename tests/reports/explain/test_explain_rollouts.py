@@ -39,6 +39,8 @@ def replica(name, revision, on="", workload="web", **spec):
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"{workload}-{revision}"}
     data = pod(name, on, labels={**LABELS, "pod-template-hash": str(revision)}, owner=owner, **spec)
     data["metadata"]["creationTimestamp"] = f"2026-01-0{revision}T00:00:00Z"
+    if spec.get("terminating"):
+        data["metadata"]["deletionTimestamp"] = "2026-01-10T00:00:00Z"
     return data
 
 
