@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.advice.definitions import required_object
-from kschedctl.causes.bystanders import is_control_plane
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.taint_roles import is_control_plane
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.own_nodes import node_demands

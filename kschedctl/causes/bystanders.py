@@ -17,7 +17,7 @@ from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
 from kschedctl.causes.reasons import ReasonGroup, rejected_nodes
 from kschedctl.objects.mismatch import Distance, compare_taints, field_of
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_system_taint
+from kschedctl.objects.taint_roles import is_control_plane, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -112,13 +112,6 @@ class Bystanders:
             # Pods from the cluster's installation often predate a system taint, so they prove nothing.
             return False
         return baseline.cached((Bystanders, taint), lambda: _came_after_pods(taint, loaded))
-
-
-def is_control_plane(node: Node) -> bool:
-    """Return whether a role label or a taint marks a node as part of the control plane."""
-    if node.metadata.labels.get("kubernetes.io/role") == "master":  # kubectl still shows this older label as a role.
-        return True
-    return not CONTROL_PLANE_ROLES.isdisjoint([*node.metadata.labels, *(taint.key for taint in node.spec.taints)])
 
 
 def _came_after_pods(taint: Taint, loaded: Store) -> bool:

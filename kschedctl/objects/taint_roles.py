@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import CORDON_TAINT
 
 CONTROL_PLANE_ROLES: Final = frozenset(
@@ -39,3 +40,10 @@ def is_removal_taint(key: str) -> bool:
 def is_system_taint(key: str) -> bool:
     """Return whether a taint keeps a node for the control plane or for the cluster's add-ons."""
     return key in CONTROL_PLANE_ROLES or key == SYSTEM_POOL_TAINT
+
+
+def is_control_plane(node: Node) -> bool:
+    """Return whether a role label or a taint marks a node as part of the control plane."""
+    if node.metadata.labels.get("kubernetes.io/role") == "master":  # kubectl still shows this older label as a role.
+        return True
+    return not CONTROL_PLANE_ROLES.isdisjoint([*node.metadata.labels, *(taint.key for taint in node.spec.taints)])

@@ -150,8 +150,8 @@ class _Search:
 
     def _is_new(self, step: ChangeStep) -> bool:
         """Return whether a step is another idea than those of the passing drafts. That normally means another kind."""
-        if step.kind in MISTAKE_KINDS and step.evidence:
-            return True
+        if step.kind in MISTAKE_KINDS:  # A second guess would only adapt to the mistake that the first corrects.
+            return bool(step.evidence) or all(best.kind not in MISTAKE_KINDS for best in self._harmless)
         if not all(is_alternative(step, best_step, self._limits) for best_step in self._harmless[:1]):
             return False
         same_kind = (old for draft in self._passing for old in draft.steps if old.kind is step.kind)

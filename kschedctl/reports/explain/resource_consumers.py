@@ -7,12 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.bystanders import is_control_plane
 from kschedctl.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.phrases import format_devices, plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.taint_roles import is_control_plane
 from kschedctl.objects.units import amount_phrase, format_resource_amount
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
