@@ -124,3 +124,13 @@ def test_commands_agree_on_the_first_step(name):
 @pytest.mark.slow
 def test_waiting_is_no_fix_for_a_pod_that_is_stuck_terminating():
     assert ["wait"] not in [fix["kinds"] for fix in searched_fixes(causes.CASES["StuckTerminating"])]
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("command", ["simulate", "gate"])
+def test_quota_that_refuses_a_surge_pod_is_raised_before_the_strategy_changes(command):
+    cluster = [s.node("a1"), *app("web", "a1", "a1"), m.quota({"requests.cpu": "1"})]
+
+    fixes = searched_fixes(Case(command, cluster, [web(2, image="example.com/app:2")]))
+
+    assert [fix["kinds"] for fix in fixes] == [["quota"], ["rollout"]]

@@ -3,7 +3,8 @@
 A fix that loses data, uses the control plane or is otherwise disruptive comes last, and one with a lesser harm just
 before. Among the others, the correction of a mistake is first, and a fix that stops a service never precedes a safe
 one. If the headline blames a setting, the fixes that change a setting are next, ahead of those that find room or undo
-a change. The cost of the first step decides the rest, after the fixes that stop pods have moved back.
+a change. Lifting the limit that refuses the pods precedes a way around it. The cost of the first step decides the
+rest, after the fixes that stop pods have moved back.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from math import inf
+from typing import Final
 
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.search_limits import SearchLimits
@@ -28,6 +30,9 @@ from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+
+_LIFTING_KINDS: Final = (FixKind.EDIT, FixKind.QUOTA, FixKind.POOL_LIMIT)
+"""The kinds that are proposed only for the very field or limit that refuses the pods."""
 
 
 def ranked(
@@ -84,7 +89,8 @@ def _only_finds_room(fix: Fix) -> bool:
 
 def _preference(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> tuple[object, ...]:
     first = fix.steps[0]
-    corrects_mistake = first.kind in MISTAKE_KINDS or _only_restores_lowered_requests(fix)
+    undoes_slip = first.kind is FixKind.UNDO and (fix.is_from_cause or _only_restores_lowered_requests(fix))
+    corrects_mistake = first.kind in MISTAKE_KINDS or undoes_slip
     return (
         fix.risk is Risk.DISRUPTIVE,
         FixKind.DATA_LOSS in fix.kinds,
@@ -93,6 +99,7 @@ def _preference(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> tuple[
         not corrects_mistake,
         has_safe_fix and bool(first.losses),
         blames_setting and _only_finds_room(fix),
+        first.kind not in _LIFTING_KINDS,
         first.kind is FixKind.PRIORITY,
         bool(first.losses),
         inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
