@@ -7,9 +7,9 @@ import shlex
 from collections.abc import Iterator
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind

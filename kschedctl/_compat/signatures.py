@@ -55,6 +55,7 @@ OLD_MEMBERS: Final = {
     "sources.operators.spark": {"SparkPods.held": "pod_templates"},
     "whatif.changes.object_changes": {"JsonPatch.patched": "members:patched"},
     "causes.volumes.claim_sources": {"ClaimSource.told": "label"},
+    "advice.pod_trial": {"PodTrial.run": "pod_search:run"},
     "advice.patch_target": {"PatchTarget.commands": "advice:pod_commands"},
     "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
     "scheduler.framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},
@@ -195,6 +196,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     },
     "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
     "causes.steps.step": {"ChangeStep": (_passes_old_step_fields, "causes:step_as_candidate")},
+    "operations.inspectors": {"inspector": (_passes("suggest"), "pod_search:suggesting_inspector")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")

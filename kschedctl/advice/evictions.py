@@ -11,8 +11,8 @@ from collections.abc import Collection
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Verification
 from kschedctl.advice.verifier import FixVerifier
+from kschedctl.causes.steps.candidate_fix import Verification
 from kschedctl.causes.steps.kinds import Risk
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod

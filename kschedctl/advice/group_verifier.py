@@ -12,8 +12,8 @@ from typing import Final
 import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.fix import Verification
 from kschedctl.advice.verifier import FixVerifier
+from kschedctl.causes.steps.candidate_fix import Verification
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.pod import Pod

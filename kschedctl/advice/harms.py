@@ -336,7 +336,7 @@ def _allows_pod(node: Node, pod: Pod) -> bool:
 def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, after: Failures) -> Steps:
     """Return the steps with the side effects that show when comparing the simulations `before` and `after` them.
 
-    A step that already has a harm or an assumption was rated by the search for one pod, and stays as it is.
+    A step that already has a harm or an assumption was rated by the trial for one pod, and stays as it is.
     """
     question = after.simulations[0].question if after.simulations else trials.question.main
     objects_before = trials.result(question, before.steps).api_state

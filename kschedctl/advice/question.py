@@ -19,12 +19,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.pod_search import PodSearch
+from kschedctl.advice.pod_trial import PodTrial
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
 from kschedctl.causes.steps.candidate import CandidateSteps
+from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
@@ -66,7 +66,7 @@ class PodToFix(Struct, frozen=True):
         pod: The pod without a node.
         workload: The top of its chain of owners.
         target: The objects that define the pod, which a fix has to patch.
-        pod_search: Tests changes that may let this pod be scheduled. None if they would only work around the cause.
+        pod_trial: Tests changes that may let this pod be scheduled. None if they would only work around the cause.
         own_steps: The candidate fixes that the diagnosed cause offers, which need no search.
         group_fixes: The candidates that schedule its pod group, if it has one.
         represents_identical_bare_pods: Whether the pod also stands for equivalent pods without a controller.
@@ -75,7 +75,7 @@ class PodToFix(Struct, frozen=True):
     pod: Pod
     workload: WorkloadKey
     target: PatchTarget
-    pod_search: PodSearch | None = None
+    pod_trial: PodTrial | None = None
     own_steps: CandidateSteps = ()
     group_fixes: Sequence[CandidateFix] | None = None
     represents_identical_bare_pods: bool = False

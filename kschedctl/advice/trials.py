@@ -14,7 +14,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.question import FailedSimulation, Failures, FixOutcome, TrialInputs, TrialQuestion
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
@@ -55,8 +54,6 @@ class Trials:
         self._inputs: dict[str, TrialInputs] = {}
         self._results: dict[tuple[Question, str], SimulationResult] = {}
         self._outcomes: dict[str, FixOutcome] = {}
-        self.pod_trials: dict[tuple[str, str], CandidateFix] = {}
-        """What the test for one pod has shown about a step, by the step's subject and text."""
         if first is not None:
             self._results[question.main, self._cache_key(())] = first
 

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.fix import PodDisplacement, Verification
 from kschedctl.advice.patch_composition import compose_patches
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
+from kschedctl.causes.steps.candidate_fix import PodDisplacement, Verification
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodEviction, Reference
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.json_patch import to_document

@@ -1,6 +1,6 @@
 """Translate a fix for one pod into changes to the objects that a user can edit, and describe their consequences.
 
-The search for one pod works with edits such as "add a toleration to this pod". If the pod belongs to a StatefulSet,
+The trial for one pod works with edits such as "add a toleration to this pod". If the pod belongs to a StatefulSet,
 the user must instead patch the StatefulSet's template, and then delete the pending pod, which would keep the old spec.
 The results are `Change` objects, which a simulation can apply and a report can print as commands.
 
@@ -16,9 +16,9 @@ import msgspec
 
 from kschedctl.advice.change_commands import commands_of_change
 from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.advice.fix import CandidateFix, PodDisplacement
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import pod_patches
+from kschedctl.causes.steps.candidate_fix import CandidateFix, PodDisplacement
 from kschedctl.causes.steps.edits import (
     Edit,
     ObjectCreation,
@@ -29,7 +29,7 @@ from kschedctl.causes.steps.edits import (
     Reference,
 )
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep, StepDescription
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
@@ -70,7 +70,7 @@ def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions
         consequence=join_sentences(*_consequences(fix, target, changes)),
         losses=frozenset(loss for step in fix.steps for loss in step.losses),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
-        substeps=tuple(StepDescription(**step.description_fields()) for step in fix.steps),
+        origin=fix,
         harms=frozenset(harm for step in fix.steps for harm in step.harms),
         is_assumed=any(step.is_assumed for step in fix.steps),
         is_last_resort=fix.steps[0].is_last_resort,

@@ -12,7 +12,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.control_plane import spared_nodes
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
-from kschedctl.advice.pod_search import Allows, any_steps, prepare_pod_search
+from kschedctl.advice.pod_trial import Allows, any_steps, prepare_pod_trial
 from kschedctl.advice.question import PodToFix
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.sources.question_steps import autoscale_step
@@ -59,7 +59,7 @@ class CandidateFinder(Struct, frozen=True):
         cause: BlockCause | None,
     ) -> PodToFix:
         """Return the candidates for one pod. The cluster must stay as it was for the `decision`."""
-        blocked = self._blocked(session, pod, [as_unbound_pod(pod)])
+        blocked = self.pod_to_fix(session, pod)
         own = tuple(cause.candidates()) if cause else ()
         if cause is not None and cause.fix_order is FixOrder.CANDIDATES_THEN_HINT:
             return replace(blocked, own_steps=own)
@@ -79,7 +79,7 @@ class CandidateFinder(Struct, frozen=True):
             if self.limits.allow_disruptive
             else spared_nodes(blocked.pod, blocked.workload, self.definitions.cluster)
         )
-        pod_search = prepare_pod_search(
+        pod_trial = prepare_pod_trial(
             session,
             pod,
             decision,
@@ -89,7 +89,7 @@ class CandidateFinder(Struct, frozen=True):
             allows=allows,
             last_resorts=last_resorts,
         )
-        return replace(blocked, pod_search=pod_search, own_steps=own)
+        return replace(blocked, pod_trial=pod_trial, own_steps=own)
 
     def _lacks_loaded_nodes(self, session: Session) -> bool:
         cluster = session.cluster
@@ -98,18 +98,21 @@ class CandidateFinder(Struct, frozen=True):
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
-        from kschedctl.advice.group_search import group_suggestions  # most clusters have no pod groups
+        from kschedctl.advice.group_candidates import group_suggestions  # most clusters have no pod groups
 
         advice = group_suggestions(
             session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes
         )
-        blocked = self._blocked(session, pod, advice.equivalent_pods or [as_unbound_pod(pod)])
+        blocked = self.pod_to_fix(session, pod, advice.equivalent_pods)
         return replace(blocked, group_fixes=advice.fixes)
 
-    def _blocked(self, session: Session, pod: Pod | PodRecord, patched_pods: Sequence[Pod]) -> PodToFix:
+    def pod_to_fix(self, session: Session, pod: Pod | PodRecord, equivalents: Sequence[Pod] = ()) -> PodToFix:
+        """Return a pod without any candidates. A patch of it must also be made in its `equivalents`."""
         ownership = session.cluster.objects.ownership
         unbound_pod = as_unbound_pod(pod)
-        return PodToFix(unbound_pod, ownership.root_owner(unbound_pod), self.target(patched_pods, ownership))
+        return PodToFix(
+            unbound_pod, ownership.root_owner(unbound_pod), self.target(equivalents or [unbound_pod], ownership)
+        )
 
     def target(self, pods: Sequence[Pod], ownership: Ownership) -> PatchTarget:
         """Return the objects that define some equivalent pods. A pod's own manifest comes before its owner."""
@@ -170,7 +173,7 @@ def with_autoscaler_step(blocked: PodToFix, scale_up: ScaleUpOutcome | None, ses
     def is_own(pod: TrackedPod) -> bool:
         return pod.workload == blocked.workload or pod.name == blocked.pod.full_name
 
-    if scale_up is None or blocked.pod_search is None or session.autoscaling.enabled or not scale_up.scale_up.nodes:
+    if scale_up is None or blocked.pod_trial is None or session.autoscaling.enabled or not scale_up.scale_up.nodes:
         return blocked
     nodes = [pod.node for pod in scale_up.scheduled if pod.node and is_own(pod)]
     if not nodes or any(map(is_own, scale_up.unscheduled)):

@@ -7,7 +7,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.other_schedulers import scheduler_refusal
@@ -19,59 +18,23 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.simulate.pending_inspection import Inspection, Inspector
 from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.simulation.records import Record
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_TRACED: Final = 50
-_MAX_SEARCHES: Final = 5
 
 
-def inspector(
-    cluster: Cluster, head: ReportHeader, *, detail: bool = False, suggest: bool = False
-) -> Callable[[Session], DecisionInspector]:
-    """Return a factory for the callback that explains failures, and with `detail` also placements.
-
-    `suggest` attaches fixes to the first few failures, verified for one pod only.
-    """
+def inspector(cluster: Cluster, head: ReportHeader, *, detail: bool = False) -> Callable[[Session], DecisionInspector]:
+    """Return a factory for the callback that explains failures, and with `detail` also placements."""
     explain = make_explainer(head) if detail else None
     inspect_decision = Inspector(keep_node_results=bool(cluster.gaps), explain=explain).inspect
-    return lambda session: _inspect_with_fixes(inspect_decision, cluster, session) if suggest else inspect_decision
-
-
-def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
-    from kschedctl.advice.definitions import Definitions
-    from kschedctl.advice.fix_admission import FixAdmission
-    from kschedctl.advice.patch_target import patch_target_for_pod
-    from kschedctl.advice.pod_search import prepare_pod_search
-    from kschedctl.advice.search.proof import one_pod_fixes
-    from kschedctl.reports.compat_keys import with_pod_fixes
-
-    searches = iter(range(_MAX_SEARCHES))
-
-    def inspect_and_suggest(decision: Decision) -> object:
-        inspection = inspect_decision(decision)
-        pod = decision.pod
-        is_fixable = decision.outcome is Outcome.UNSCHEDULABLE and not decision.group and pod.pod.source
-        if not is_fixable or next(searches, None) is None:
-            return inspection
-        with fix_errors():
-            closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
-            fixes = prepare_pod_search(session, pod, decision, closed_nodes=closed_nodes).run()
-            target = patch_target_for_pod(pod, session.cluster.objects.ownership)
-            admission = FixAdmission(cluster.session, ManifestSet())
-            definitions = Definitions(ManifestSet(), Store(cluster.objects), admission=admission)
-            return with_pod_fixes(inspection, one_pod_fixes(fixes, target, definitions))
-        return inspection
-
-    return inspect_and_suggest
+    return lambda _: inspect_decision
 
 
 def unschedulable_groups(result: SimulationResult) -> list[list[TrackedPod]]:

@@ -7,6 +7,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.fix import Fix
@@ -89,21 +90,18 @@ def _fixes_for_node(
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
-    from kschedctl.advice.pod_search import preferences_for_node, suggestions_for_node
-    from kschedctl.advice.search.proof import one_pod_fixes
-    from kschedctl.causes.steps.context import as_unbound_pod
-    from kschedctl.operations.pod_questions import candidates_for
+    from kschedctl.advice.pod_trial import trial_for_node, trial_for_preference
+    from kschedctl.operations.pod_questions import candidates_for, fixes_for_one_cycle
 
     session = request.cluster.session
     row = decision.cluster.nodes.row_of[node_name]
     feasible_rows = [] if decision.feasible is None else decision.feasible.tolist()
     if row in feasible_rows:
-        fixes = preferences_for_node(session, request.pod, row, _higher_ranked_rows(decision, row))
+        trial = trial_for_preference(session, request.pod, row, _higher_ranked_rows(decision, row))
     else:
-        fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
-    candidates = candidates_for(request)
-    target = candidates.target([as_unbound_pod(request.pod)], session.cluster.objects.ownership)
-    return one_pod_fixes(fixes, target, candidates.definitions)
+        trial = trial_for_node(session, request.pod, decision, row, costs=fix_costs)
+    candidates = replace(candidates_for(request), costs=fix_costs)
+    return fixes_for_one_cycle(replace(candidates.pod_to_fix(session, request.pod), pod_trial=trial), candidates)
 
 
 def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:

@@ -83,6 +83,12 @@ def fixes_for_pod(
         return find_fixes(_pod_question(request, report, candidates, blocked, cause), limits, costs)
 
 
+def fixes_for_one_cycle(blocked: PodToFix, candidates: CandidateFinder) -> list[Fix]:
+    """Return the fixes for a question about a single scheduling cycle, such as why it rejects a certain node."""
+    question = FixQuestion(definitions=candidates.definitions, ask=lambda _: NO_BETTER, outcome=NO_BETTER, pod=blocked)
+    return find_fixes(question, candidates.limits, candidates.costs)
+
+
 def _pod_question(
     request: PodEvaluationRequest,
     report: Explanation,

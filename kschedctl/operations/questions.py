@@ -388,7 +388,7 @@ class Advice:
             trials=self._trials,
             pod=with_autoscaler_step(blocked, scale_up, question.session),
             # The search for the whole question has tried the other sources.
-            source_kinds=(FixKind.REVERT, FixKind.UNDO, FixKind.POOL_LIMIT) if blocked.pod_search else (),
+            source_kinds=(FixKind.REVERT, FixKind.UNDO, FixKind.POOL_LIMIT) if blocked.pod_trial else (),
             ruled_out=unwanted,
         )
         fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]

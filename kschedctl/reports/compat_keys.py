@@ -9,9 +9,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix, PodDisplacement
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate_fix import PodDisplacement
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     Edit,

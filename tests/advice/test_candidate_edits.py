@@ -3,10 +3,10 @@
 import pytest
 
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, remove_op

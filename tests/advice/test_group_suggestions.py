@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.advice.group_search import group_suggestions
+from kschedctl.advice.group_candidates import group_suggestions
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35

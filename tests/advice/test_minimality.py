@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice import pod_ranking
+from kschedctl.advice import pod_trial
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
@@ -261,8 +261,7 @@ def _rank_by_cost_alone(monkeypatch):
     # A cheap new node would win nearly every comparison.
     monkeypatch.setitem(COSTS, "new-node", 5)
     monkeypatch.setitem(COSTS, "request", 2)
-    monkeypatch.setattr(pod_ranking, "highest_risk", lambda changes: Risk.SAFE)
-    monkeypatch.setattr(pod_ranking, "_fix_rank", lambda fix: (False, fix.cost))
+    monkeypatch.setattr(pod_trial, "highest_risk", lambda changes: Risk.SAFE)
 
 
 def _by_cost(loaded, candidate, decision):

@@ -4,7 +4,6 @@ import pytest
 
 from kschedctl import Cordon
 from kschedctl.advice.question import STILL_FAILS
-from kschedctl.advice.search import loop
 from kschedctl.advice.search.proof import Judge
 from kschedctl.advice.sources import table
 from kschedctl.causes.steps.kinds import FixKind
@@ -48,7 +47,6 @@ def test_no_fix_passes_unless_the_question_does(name, monkeypatch):
 def test_step_of_a_source_reaches_every_command_and_no_other_does(command, monkeypatch):
     step = ChangeStep(FixKind.SETTING, "Open the spare node", changes=(Cordon("spare", cordoned=False),))
     monkeypatch.setattr(table, "SOURCES", [table.StepSource(lambda *_: iter([(step,)]), step.kind)])
-    monkeypatch.setattr(loop, "pod_steps", lambda *_: ())
     release = [] if command in ("check", "drain a1") else [web(cpu=3000)]
     cluster = [s.node("a1"), s.node("small", cpu=1000), cordoned("spare"), *app("api", "a1", cpu=3000)]
 

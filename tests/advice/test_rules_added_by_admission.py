@@ -3,10 +3,10 @@
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.advice.pod_search import prepare_pod_search
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support import manifests as m
+from tests.support.applied_fixes import suggest_fixes
 from tests.support.cases import container, parsed
 from tests.support.input_files import write_list
 
@@ -29,6 +29,6 @@ def test_no_fix_edits_a_rule_that_the_pod_does_not_state(rule, tmp_path):
     (admitted,) = parsed(m.pod("web", m.pod_spec(100) | rule))
 
     with evaluate_pod(session, admitted) as decision:
-        fixes = prepare_pod_search(session, written, decision, limits=SearchLimits(allow_disruptive=True)).run()
+        fixes = suggest_fixes(session, written, decision, limits=SearchLimits(allow_disruptive=True))
 
     assert {kind for fix in fixes for kind in fix.kinds} <= {"new-node", "label-node", "evict"}

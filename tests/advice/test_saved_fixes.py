@@ -141,7 +141,7 @@ def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
         def progress(self, what, done, total):
             events.append(what)
 
-    monkeypatch.setattr("kschedctl.advice.pod_search.PodSearch.run", lambda *_, **__: events.append("search") or [])
+    monkeypatch.setattr("kschedctl.advice.pod_trial.PodTrial.passing", lambda *_, **__: events.append("search") or [])
     question = kschedctl.SimulationQuestion(manifests=["r.json"])
     kschedctl.simulate(kschedctl.Cluster.load("c.json"), question, observer=Recorder())
     assert events[events.index("search") - 1].startswith("The answer is no")

@@ -392,5 +392,5 @@ def test_unlabeled_node_is_tested_in_a_domain_that_helps(excluded, spread_fields
 
     fixes = _suggested([*nodes, pod("p", "n1", cpu="4", labels={"app": "web"})], candidate)
 
-    ((step,),) = [fix.steps for fix in fixes if "label n3" in fix.text]
+    ((step,),) = [fix.steps for fix in fixes if fix.kinds == ["label-node"] and "n3" in fix.text]
     assert step.consequence.endswith(f"The test used {tested_rack}.")

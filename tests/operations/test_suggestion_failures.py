@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.advice import pod_search
+from kschedctl.advice import pod_trial
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.search.proof import limited_by
 from kschedctl.advice.trials import trial_options
@@ -28,7 +28,7 @@ def break_search(monkeypatch):
     def fail(*args, **kwargs):
         raise IndexError("text from the input")
 
-    monkeypatch.setattr(pod_search, "FixContext", fail)
+    monkeypatch.setattr(pod_trial, "FixContext", fail)
 
 
 def without_suggestions(text):

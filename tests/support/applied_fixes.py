@@ -8,12 +8,11 @@ from typing import Any
 
 import msgspec
 
+from kschedctl._compat.pod_search import one_pod_fixes
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
-from kschedctl.advice.group_search import GroupAdvice
-from kschedctl.advice.pod_search import prepare_pod_search
-from kschedctl.advice.search.proof import one_pod_fixes
+from kschedctl.advice.group_candidates import GroupAdvice
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
@@ -29,6 +28,8 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.operations.blocked_pods import CandidateFinder
+from kschedctl.operations.pod_questions import fixes_for_one_cycle
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -162,8 +163,13 @@ def fix_works(objects: Sequence[Data], pod: Data, suggestion: Fix, like: Session
 
 
 def suggest_fixes(session, pod, decision, **options):
-    """Return what the screen finds for one pod."""
-    return prepare_pod_search(session, pod, decision, **options).run()
+    """Return the candidates behind the fixes that the search finds for one scheduling cycle."""
+    cluster = session.cluster
+    pods = (record.pod.source for record in session.loaded_pods)
+    store = Store([*cluster.nodes.objects, *cluster.objects, *filter(None, pods)])
+    candidates = CandidateFinder(Definitions(ManifestSet(), store), **options)
+    fixes = fixes_for_one_cycle(candidates.for_pod(session, pod, decision, None), candidates)
+    return [fix.steps[0].origin for fix in fixes]
 
 
 def fix_commands(suggestion, target, objects=()):

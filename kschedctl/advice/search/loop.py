@@ -7,6 +7,7 @@ Once a harmless fix is known, another step counts only if it is enough by itself
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import chain
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,12 +18,13 @@ from kschedctl.advice.search.drafts import DraftBuilder
 from kschedctl.advice.search.proof import Draft, FixQuestion, Judge
 from kschedctl.advice.search.ranking import is_alternative, ranked
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.advice.sources import table
 from kschedctl.advice.sources.table import StepSource
-from kschedctl.advice.sources.workload_steps import pod_steps
-from kschedctl.advice.trials import MIN_RUNS, Trials
-from kschedctl.causes.steps.costs import COSTS
+from kschedctl.advice.trials import MIN_RUNS
+from kschedctl.causes.steps.costs import COSTS, fix_cost
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, gives_way, highest_risk
+from kschedctl.objects.loss import LossKind
 
 _MAX_EXTENDED: Final = 3
 """How many first steps may be extended by further ones."""
@@ -49,6 +51,7 @@ class _Search:
     def __init__(self, question: FixQuestion, limits: SearchLimits, costs: Mapping[str, float]) -> None:
         self._question = question
         self._limits = limits
+        self._costs = costs
         self._drafts: list[Draft] = []
         # For one pod, the sources cost a further simulation, which is often not needed.
         self._start = None if question.pod else _reproduced_failures(question)
@@ -61,9 +64,11 @@ class _Search:
     def run(self) -> list[Draft]:
         """Try the steps that the question brings along, and those of the sources."""
         self._try_options()
-        if (pod := self._question.pod) and (trials := self._question.trials):
-            has_own_budget = trials.question.is_about_one_pod and trials.runs_left >= MIN_RUNS
-            self._try_candidates(pod, trials)
+        trials = self._question.trials
+        has_own_budget = trials and trials.question.is_about_one_pod and trials.runs_left >= MIN_RUNS
+        if pod := self._question.pod:
+            self._try_for_pod(pod)
+        if pod and trials:
             may_find_better = trials.question.session.has_autoscaler or trials.question.what_changed.suspects(
                 pod.workload
             )
@@ -95,15 +100,29 @@ class _Search:
             for alternatives in failing or untried:
                 del alternatives[0]
 
-    def _try_candidates(self, pod: PodToFix, trials: Trials) -> None:
-        """Take the steps that have passed the test for one pod. They come with all the nodes or cuts they need."""
-        for (step,) in pod_steps(trials, pod):
-            if trials.refuses((step,)):
+    def _try_for_pod(self, pod: PodToFix) -> None:
+        """Take the steps that pass the trial for one pod. They come with all the nodes or cuts they need."""
+        definitions = self._question.definitions
+        sources = filter(None, (source.for_pod for source in table.SOURCES))
+        wanted_count = self._limits.max_fixes
+        for step in chain.from_iterable(propose(pod, definitions, self._question.trials) for propose in sources):
+            if definitions.refuses(step.changes):
                 continue
-            if trials.pod_trials[step.subject, step.text].verification.unscheduled_replicas:
+            if step.unscheduled_count:
                 self._drafts.append(Draft((step,), FixReach.PARTIAL, frozenset([pod.workload])))
-            else:
-                self._drafts.append(Draft((step,)))
+                continue
+            self._drafts.append(Draft((step,)))
+            if not self._may_be_beaten(step):
+                wanted_count -= 1
+            if not wanted_count:
+                return
+
+    def _may_be_beaten(self, step: ChangeStep) -> bool:
+        """Return whether a later step for the pod may rank higher, although they come in order of declared cost."""
+        origin = step.origin
+        if origin is None or origin.is_from_cause or step.loses(LossKind.OUTAGE):
+            return True
+        return origin.cost > fix_cost(origin.steps, self._costs) or origin.risk > highest_risk(origin.steps)
 
     def _try_sources(self, start: Failures) -> None:
         extended_count = 0

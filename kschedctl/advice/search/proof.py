@@ -14,13 +14,13 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import CandidateFix, Fix, FixReach, FixScope, Proof, placed_on
+from kschedctl.advice.fix import Fix, FixReach, FixScope, Proof
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
 from kschedctl.advice.sources.pdb_steps import PdbTrial
 from kschedctl.advice.trials import Trials
-from kschedctl.advice.workload_changes import change_step
+from kschedctl.causes.steps.candidate_fix import placed_on
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.whatif.changes.changes import Change
@@ -36,7 +36,7 @@ class FixQuestion(Struct, frozen=True, kw_only=True):
         definitions: The release and the cluster, without any fix.
         ask: Answers the question with further changes, and searches for no fixes.
         outcome: What fails without a fix.
-        trials: Repeats the simulations that fail. Without it, only the `options` of the outcome are tried.
+        trials: Repeats the simulations that fail. Without it, only `pod` and the outcome supply steps.
         pod: The pod that stands for the one workload that the question is about, if there is one.
         parts: The fixes for single failures, if the options consist of their steps.
         source_kinds: The kinds of the sources to take steps from.
@@ -91,15 +91,13 @@ class Judge:
             remaining=draft.remaining,
             depends_on_order=draft.depends_on_order,
         )
-        trials = self._question.trials
         first = draft.steps[0]
-        pod_trial = trials.pod_trials.get((first.subject, first.text)) if trials else None
         priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
         fix = replace(fix, cost=self._costs[priced_kind], is_from_cause=draft.corrects_slip)
-        if pod_trial is not None:
-            fix = replace(fix, cost=pod_trial.cost, is_from_cause=pod_trial.is_from_cause)
-        if trials and (pod := self._question.pod) and first.text and not draft.steps[1:]:
-            fix = self._for_pod(fix, trials, pod, pod_trial)
+        if first.origin is not None:
+            fix = replace(fix, cost=first.origin.cost, is_from_cause=first.origin.is_from_cause)
+        if (pod := self._question.pod) and first.text and not draft.steps[1:]:
+            fix = self._for_pod(replace(fix, scope="workload", target=pod.target), pod)
         elif fix.is_complete:
             fix = limited_by(fix, self.outcome(draft.steps))
         if not (fix.is_complete or all(part.removes_cause for part in fix.combined_fixes)):
@@ -115,18 +113,22 @@ class Judge:
         definitions = None if parts else question.definitions
         return Fix(steps, scope=question.scope, definitions=definitions, combined_fixes=tuple(parts))
 
-    def _for_pod(self, fix: Fix, trials: Trials, pod: PodToFix, pod_trial: CandidateFix | None) -> Fix:
+    def _for_pod(self, fix: Fix, pod: PodToFix) -> Fix:
         """Add where a step takes the question's pod. The test for that pod alone may be all that is affordable."""
+        if origin := fix.steps[0].origin:
+            fix = replace(fix, verification=origin.verification, trial_risk=origin.trial_risk, candidates=origin.steps)
+        if (trials := self._question.trials) is None:  # One scheduling cycle is the whole question for a bare pod.
+            is_bare = pod.target.target.kind == "Pod" and not pod.target.owner
+            return fix if is_bare else replace(fix, reach=FixReach.ONE_POD)
         main = FailedSimulation(trials.question.main, lambda task: task.workload == pod.workload)
         can_try = self._question.definitions.can_make(fix.steps[0].changes) and trials.can_try(main, fix.steps)
         trial = trials.attempt([main], fix.steps) if can_try else None
         own_pods = list(filter(main.counts, trial.results[0].tasks)) if trial else []
-        if pod_trial is None:
+        if origin is None:
             placement = placed_on(dict.fromkeys(task.node or "" for task in own_pods), 0)
-            fix = replace(fix, verification=placement, scope="workload", target=pod.target)
+            fix = replace(fix, verification=placement)
             return limited_by(fix, self.outcome(fix.steps)) if fix.is_complete else fix
 
-        fix = _with_pod_trial(fix, pod_trial, pod.target)
         is_lone_pod = pod.workload.kind == "Pod" and not pod.is_in_group and not trials.question.rival_count
         if not fix.is_complete:
             return fix
@@ -147,18 +149,6 @@ class Judge:
             return replace(fix, reach=FixReach.ONE_POD)
         has_race = fix.is_complete and trial and trials.other_orders([main], fix.steps)
         return replace(fix, depends_on_order=bool(has_race))
-
-
-def _with_pod_trial(fix: Fix, pod_trial: CandidateFix, target: PatchTarget) -> Fix:
-    return replace(
-        fix,
-        cost=pod_trial.cost,
-        verification=pod_trial.verification,
-        trial_risk=pod_trial.trial_risk,
-        scope="workload",
-        target=target,
-        candidates=pod_trial.steps,
-    )
 
 
 def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
@@ -196,19 +186,6 @@ def restated(step: ChangeStep, helps: Iterable[WorkloadKey], definitions: Defini
     """Return a command's own result, such as the nodes of a plan, in the form of a fix. No search has found it."""
     fix = Fix((step,), reach=FixReach.QUESTION, helps=frozenset(helps), scope="result", definitions=definitions)
     return with_losses(limited_by(fix, outcome))
-
-
-def one_pod_fixes(pod_trials: Iterable[CandidateFix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
-    """Return the fixes for a question about one scheduling cycle. That test is complete only for a bare pod."""
-    reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
-    fixes = []
-    for pod_trial in pod_trials:
-        step = change_step(pod_trial, target, definitions)
-        if target.can_apply(pod_trial.steps) and not definitions.refuses(step.changes):
-            fixes.append(
-                with_losses(_with_pod_trial(Fix((step,), reach=reach, definitions=definitions), pod_trial, target))
-            )
-    return fixes
 
 
 def pdb_fix(trial: PdbTrial, definitions: Definitions) -> Fix:

@@ -19,6 +19,7 @@ from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.steps.candidate import CandidateStep, idea_key, includes_steps
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, changes_of, gives_way
@@ -43,6 +44,7 @@ def ranked(
         fixes = [fix for fix in fixes if fix.is_complete or fix.candidates]
     if any(fix.reach is not FixReach.PARTIAL and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
         fixes = [fix for fix in fixes if fix.reach is not FixReach.PARTIAL]
+    fixes = [fix for fix in fixes if not any(_supersedes(other, fix, limits) for other in fixes)]
     if any(fix.kinds[0] in (FixKind.AUTOSCALE, FixKind.POOL_LIMIT) for fix in fixes):
         # An autoscaler already adds the nodes.
         fixes = [fix for fix in fixes if fix.kinds[0] is not FixKind.NEW_NODE and not fix.steps[0].is_last_resort]
@@ -62,6 +64,40 @@ def ranked(
         if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
             best.append(fix)
     return best
+
+
+def _supersedes(better: Fix, fix: Fix, limits: SearchLimits) -> bool:
+    """Return whether a fix for one pod makes it pointless to show another.
+
+    That is so if the other is a weaker variant, or has the same steps and more. Unless the user asked to see even
+    disruptive fixes, it is also so if the other is a costlier workaround.
+    """
+    own = fix.steps[0].origin
+    other = better.steps[0].origin
+    if own is None or other is None:
+        return False
+    if idea_key(own.steps) == idea_key(other.steps):
+        return better.steps[0].unscheduled_count < fix.steps[0].unscheduled_count
+    if better.reach is FixReach.PARTIAL:
+        return False
+    if len(other.steps) < len(own.steps) and includes_steps(own.steps, other.steps):
+        return True
+    is_costlier = fix.cost > better.cost and not limits.allow_disruptive
+    return is_costlier and _is_needless_workaround(own.steps[0], cheaper_step=other.steps[0])
+
+
+def _is_needless_workaround(step: CandidateStep, cheaper_step: CandidateStep) -> bool:
+    """Return whether `step` is of a kind that a user would not choose, given that `cheaper_step` works too."""
+    match step.kind:
+        case FixKind.SPREAD_DROP:
+            return True
+        case FixKind.SPREAD_RELAX:
+            return cheaper_step.kind is FixKind.SPREAD_RELAX
+        case FixKind.POD_LIMIT:
+            return cheaper_step.kind is not FixKind.UNCORDON  # The node may have to stay cordoned.
+        case FixKind.LABEL_NODE:
+            return cheaper_step.dedup_key == "idle"  # That step sets up an idle node for the pod.
+    return False
 
 
 def _blames_setting(cause: BlockCause) -> bool:
@@ -136,6 +172,8 @@ def _effect_key(fix: Fix) -> object:
 
     Patches are compared by the values that they write, whatever their order and the deletions that go with them.
     """
+    if fix.steps[0].unscheduled_count and fix.candidates:
+        return idea_key(fix.candidates)  # The variants that help only some replicas have all been tried.
     changes = changes_of(fix.steps)
     patches = [change for change in changes if isinstance(change, JsonPatch)]
     if not patches or not all(isinstance(change, JsonPatch | Delete) for change in changes):

@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.advice.question import Failures
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.question import Failures, PodToFix
 from kschedctl.advice.sources.admission_steps import quota_steps, request_steps, restored_default_steps
 from kschedctl.advice.sources.cause_steps import cause_steps
 from kschedctl.advice.sources.limit_range_steps import limit_range_steps
@@ -26,10 +27,10 @@ from kschedctl.advice.sources.question_steps import (
 )
 from kschedctl.advice.sources.start_steps import node_name_steps, old_revision_steps, recreate_steps
 from kschedctl.advice.sources.suspect_steps import slip_steps, undo_steps
-from kschedctl.advice.sources.workload_steps import preemptor_steps, workload_repairs, workload_steps
+from kschedctl.advice.sources.workload_steps import pod_steps, preemptor_steps, workload_repairs, workload_steps
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import Steps
+from kschedctl.causes.steps.step import ChangeStep, Steps
 
 
 class StepSource(Struct, frozen=True):
@@ -41,6 +42,7 @@ class StepSource(Struct, frozen=True):
         has_alternatives: Whether its steps are worth showing even beside such a fix.
         is_per_workload: Whether each step is for one workload, and so is no alternative if several are blocked.
         handles_refusals: Whether its steps get pods past admission or a check. It then tests their progress itself.
+        for_pod: Proposes the same steps for a question about one pod, and needs no simulation for that.
     """
 
     propose: Callable[[Trials, Failures], Iterator[Steps]]
@@ -48,6 +50,7 @@ class StepSource(Struct, frozen=True):
     has_alternatives: bool = False
     is_per_workload: bool = False
     handles_refusals: bool = False
+    for_pod: Callable[[PodToFix, Definitions, Trials | None], Iterator[ChangeStep]] | None = None
 
 
 SOURCES: Final = (
@@ -72,7 +75,7 @@ SOURCES: Final = (
     StepSource(node_steps, FixKind.NEW_NODE),
     StepSource(preemptor_steps, FixKind.REQUEST),
     StepSource(undo_steps, FixKind.UNDO),
-    StepSource(workload_steps, FixKind.SETTING, has_alternatives=True, is_per_workload=True),
+    StepSource(workload_steps, FixKind.SETTING, has_alternatives=True, is_per_workload=True, for_pod=pod_steps),
     StepSource(node_name_steps, FixKind.SETTING),
     StepSource(surge_steps, FixKind.ROLLOUT, has_alternatives=True),
     StepSource(headroom_steps, FixKind.NEW_NODE),

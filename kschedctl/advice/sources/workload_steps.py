@@ -8,17 +8,20 @@ eleven. Each generator yields alternative proposals, which the caller tests agai
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from itertools import chain, islice
+from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.fix import CandidateFix
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.pod_trial import Confirm
 from kschedctl.advice.question import FailedSimulation, Failures, PodToFix
 from kschedctl.advice.sources.question_steps import MAX_WORKLOADS
 from kschedctl.advice.trials import Trials, without_preemption
-from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.advice.workload_changes import change_step, patch_changes
+from kschedctl.advice.workload_trial import WorkloadTrial
 from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
@@ -29,14 +32,38 @@ from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import replica_count
 
+_MAX_LAST_RESORTS: Final = 2
+"""A screen shows one step and one alternative."""
+_MAX_CANDIDATES: Final = 3
+"""How many of the candidates that fit are worth a trial of the whole question, besides those of the cause."""
 
-def pod_steps(trials: Trials, blocked: PodToFix) -> Iterator[Steps]:
-    """Propose the best confirmed candidates of the one pod that a question is about. This needs no trial."""
-    confirmation = Confirmation(trials, FailedSimulation(trials.question.main), blocked)
-    fixes = [fix for fix in map(confirmation.confirm, confirmation.own_candidates()) if fix is not None]
-    for fix in blocked.pod_search.run(confirmation.confirm, fixes) if blocked.pod_search else fixes:
-        if blocked.target.can_apply(fix.steps):
-            yield (confirmation.tested_step(fix),)
+
+def pod_steps(blocked: PodToFix, definitions: Definitions, trials: Trials | None) -> Iterator[ChangeStep]:
+    """Propose the candidates of the one pod that a question is about, sized for its workload if there are trials."""
+    if trials is None:
+        fixes = _fitting(blocked, blocked.group_fixes or ())
+    else:
+        trial = WorkloadTrial(trials, FailedSimulation(trials.question.main), blocked)
+        fixes = _fitting(blocked, list(filter(None, map(trial.confirm, trial.own_candidates()))), trial.confirm)
+    return (change_step(fix, blocked.target, definitions) for fix in fixes if blocked.target.can_apply(fix.steps))
+
+
+def _fitting(blocked: PodToFix, own: Sequence[CandidateFix], confirm: Confirm | None = None) -> Iterator[CandidateFix]:
+    """Yield the cause's `own` candidates, then those with which the pod fits, and the last resorts if need be."""
+    if (trial := blocked.pod_trial) is None:
+        yield from own
+        return
+    fixes = []
+    for fix in chain(map(trial.priced, own), trial.passing(trial.candidates, own, confirm)):
+        fixes.append(fix)
+        yield fix
+    if all(FixKind.REQUEST in fix.kinds for fix in fixes):
+        # The pod may need all that it requests, so larger nodes stand beside a cut.
+        candidates = (steps for steps in trial.last_resorts if not fixes or steps[0].kind is FixKind.NEW_NODE)
+        last_resorts = trial.passing(candidates, confirm=confirm)
+        yield from islice(
+            (fix for fix in last_resorts if not fix.verification.unscheduled_replicas), _MAX_LAST_RESORTS
+        )
 
 
 def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -46,10 +73,10 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
         # Among many workloads with the same cause, only the first and the last are searched.
         samples = peers if are_few else list(dict.fromkeys([peers[0], peers[-1]]))
         for key in samples:
-            for fix, confirmation in _candidates(trials, failures, key):
+            for fix, trial in _candidates(trials, failures, key):
                 if _is_workaround(trials, failures, key, fix):
                     break
-                if step := _confirmed_step(fix, confirmation, failures.steps):
+                if step := _confirmed_step(fix, trial, failures.steps):
                     yield from widened_to_peers(step, key, peers, failures, also_alone=are_few)
                     break
 
@@ -77,16 +104,16 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     """Propose every confirmed fix, other than ordinary new nodes, for the first few workloads that fail."""
     for key in list(failures.workloads)[-MAX_WORKLOADS:]:  # That dictionary is in reverse order.
         same_cause = next(group for group in failures.workloads_by_cause if key in group)
-        for fix, confirmation in sorted(_candidates(trials, failures, key), key=_displaces_pods):
+        for fix, trial in sorted(_candidates(trials, failures, key), key=_displaces_pods):
             if fix.steps[0].kind == FixKind.NEW_NODE and not fix.steps[0].is_last_resort:
                 continue  # `node_steps` adds nodes of the existing sizes.
-            if step := _confirmed_step(fix, confirmation, failures.steps):
+            if step := _confirmed_step(fix, trial, failures.steps):
                 # A fix for capacity, such as a lower request, is sized for one workload.
                 peers = [] if Trait.CAPACITY in step.kind.traits else same_cause
                 yield from widened_to_peers(step, key, peers, failures, also_alone=True)
 
 
-def _displaces_pods(candidate: tuple[CandidateFix, Confirmation]) -> bool:
+def _displaces_pods(candidate: tuple[CandidateFix, WorkloadTrial]) -> bool:
     """Return whether a fix evicts or preempts pods. As a sort key, this puts such fixes last."""
     fix, _ = candidate
     return Trait.DISPLACES in fix.steps[0].kind.traits
@@ -110,29 +137,29 @@ def preemptor_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             yield (replace(step, workloads=frozenset()),)  # The step helps the victims, and not the DaemonSet.
 
 
-def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[CandidateFix, Confirmation]]:
-    """Return the fixes for one pod of a workload, best first, each with the object that tests it for all replicas."""
+def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[CandidateFix, WorkloadTrial]]:
+    """Return the fixes for one pod of a workload, each with the object that tests it for all replicas."""
     result, pod = failures.workloads[key]
     if (blocked := trials.question.blocked_pod(result, pod, True)) is None:
         return []
     simulation = next(simulation for simulation, failure in failures.failing if failure is result)
-    confirmation = Confirmation(trials, simulation, blocked, failures.steps)
-    known_fixes = confirmation.own_candidates()
-    fixes = blocked.pod_search.run(known=known_fixes) if blocked.pod_search else known_fixes
-    return [(fix, confirmation) for fix in fixes]
+    trial = WorkloadTrial(trials, simulation, blocked, failures.steps)
+    own = trial.own_candidates()
+    fixes = islice(_fitting(blocked, own), len(own) + _MAX_CANDIDATES)
+    return [(fix, trial) for fix in fixes]
 
 
-def _confirmed_step(candidate: CandidateFix, confirmation: Confirmation, earlier: Steps) -> ChangeStep | None:
+def _confirmed_step(candidate: CandidateFix, trial: WorkloadTrial, earlier: Steps) -> ChangeStep | None:
     """Test a candidate and return it as a step, or None if it fails, leaves a replica pending or is disruptive."""
-    step = confirmation.step(candidate)
+    step = trial.step(candidate)
     # A workload keeps its candidates from round to round, but only new nodes can help a second time.
     made_changes = [change for change in changes_of(earlier) if not isinstance(change, AddNode)]
     if step is None or all(change in made_changes for change in step.changes):
         return None
-    fix = confirmation.confirm(candidate)
+    fix = trial.confirm(candidate)
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
-    return confirmation.tested_step(fix) if confirmation.step(fix) else None
+    return trial.step(fix)
 
 
 def widened_to_peers(

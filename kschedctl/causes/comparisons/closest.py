@@ -128,7 +128,7 @@ def compare_with_closest(facts: PodFacts) -> ClosestNode:
 
 
 class _Search:
-    """The search for one pod's closest node or pool. A DaemonSet pod is compared only with its own node."""
+    """The trial for one pod's closest node or pool. A DaemonSet pod is compared only with its own node."""
 
     def __init__(self, facts: PodFacts) -> None:
         self._facts = facts

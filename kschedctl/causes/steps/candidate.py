@@ -137,3 +137,28 @@ def as_proposals(steps: Iterable[CandidateStep], workload: WorkloadKey) -> list[
         if patches and len(patches) == len(step.edits):
             proposals.append(Proposal(step.text, patches=patches, is_test_only=True))
     return proposals
+
+
+def idea_key(steps: Iterable[CandidateStep]) -> object:
+    """Return a key that is equal for variants of one idea, such as "Uncordon n1" and "Uncordon n2"."""
+    key: list[tuple[FixKind, str]] = []
+    for step in steps:
+        if key and step.kind is FixKind.ROLLOUT:
+            continue  # Another strategy only lets the earlier steps roll out.
+        is_for_one_node = step.node_row is not None
+        topic = "" if is_for_one_node else (step.dedup_key or step.text)
+        key.append((step.kind, topic))
+    return tuple(key)
+
+
+def includes_steps(steps: CandidateSteps, required_steps: CandidateSteps) -> bool:
+    """Return whether `steps` do at least all that `required_steps` do."""
+    return all(any(_step_implies(step, required) for step in steps) for required in required_steps)
+
+
+def _step_implies(step: CandidateStep, other_step: CandidateStep) -> bool:
+    """Return whether `step` equals `other_step` or goes further, as a deeper cut of the same request does."""
+    is_same_topic = step.kind is other_step.kind and step.dedup_key == other_step.dedup_key
+    if is_same_topic and step.kind in (FixKind.REQUEST, FixKind.NODE_REPAIR):
+        return step.cost_factor >= other_step.cost_factor
+    return step.text == other_step.text

@@ -20,6 +20,7 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
+    from kschedctl.causes.steps.candidate_fix import CandidateFix
     from kschedctl.causes.suspect import SuspectField
     from kschedctl.whatif.changes.changes import Change
 
@@ -84,8 +85,7 @@ class ChangeStep(StepDescription, frozen=True):
         subject: What the step changes, if that is one object, such as `PodDisruptionBudget shop/web`.
         places: The workloads in which to make the changes, if `text` does not name them.
         scaled: The workload that gets more replicas, if any.
-        substeps: The instructions that `text` joins, as in "Tolerate ... and lower the cpu request". Only a step that
-            comes from the search for one pod has them.
+        origin: The candidates that `text` joins, with their test, if the step was found for one pod.
     """
 
     # These two fields are repeated so that they can be passed by position.
@@ -96,12 +96,17 @@ class ChangeStep(StepDescription, frozen=True):
     subject: str = ""
     places: tuple[str, ...] = ()
     scaled: WorkloadKey | None = None
-    substeps: tuple[StepDescription, ...] = ()
+    origin: CandidateFix | None = None
 
     @property
     def instructions(self) -> tuple[StepDescription, ...]:
-        """The single instructions of the step: its substeps, or else the step itself."""
-        return self.substeps or (self,)
+        """The single instructions of the step: those of its origin, or else the step itself."""
+        return self.origin.steps if self.origin else (self,)
+
+    @property
+    def unscheduled_count(self) -> int:
+        """How many replicas the test of its `origin` has left without a node."""
+        return (self.origin.verification.unscheduled_replicas or 0) if self.origin else 0
 
     def replaces(self, earlier: ChangeStep) -> bool:
         """Return whether this step raises the same quota or pool limit as an earlier one, which is then redundant."""

@@ -1,4 +1,4 @@
-"""Find fixes for a pod group (a gang), whose pods are scheduled together or not at all.
+"""Propose candidates for a pod group (a gang), whose pods are scheduled together or not at all.
 
 Suppose that a group needs 8 workers and only 5 fit. The sixth worker gets the usual candidates for one pod, and each
 is tested by scheduling the whole group. Some fixes come in sizes: add 1, 2, 3... nodes, or lower minCount to 7, 6, 5.
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from itertools import islice
 from typing import Final
 
 import numpy as np
@@ -17,9 +18,8 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
-from kschedctl.advice.fix import CandidateFix
 from kschedctl.advice.group_verifier import GroupVerifier
-from kschedctl.advice.pod_search import PodSearch
+from kschedctl.advice.pod_trial import PodTrial
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.pods.pod_group_fixes import (
     best_domains,
@@ -30,6 +30,7 @@ from kschedctl.causes.pods.pod_group_fixes import (
     topology_key_fixes,
 )
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.kinds import FixKind
@@ -117,7 +118,7 @@ def _verified_fixes(
     limits: SearchLimits,
     costs: Mapping[str, float],
 ) -> list[CandidateFix]:
-    """Return the best fixes among the member's candidates, other topology keys and a lower minCount."""
+    """Return the first that pass among the member's candidates, other topology keys and a lower minCount."""
     cluster = verifier.session.cluster
     candidates = list(member_candidates.one_by_one)
     candidates += [(step,) for step in topology_key_fixes(cluster, group)]
@@ -129,7 +130,9 @@ def _verified_fixes(
         for ladder in member_candidates.ladders
     ]
     candidates += [(step,) for step in (min_count_step, *ladder_steps) if step is not None]
-    return PodSearch(verifier, candidates, limits, costs).run()
+    # The members are replaced only inside the caller's fork, so these tests cannot wait for the search.
+    trial = PodTrial(verifier, candidates, limits, costs)
+    return list(islice(trial.passing(trial.candidates), limits.max_fixes))
 
 
 def _smallest_working_step(

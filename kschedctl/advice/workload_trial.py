@@ -1,6 +1,6 @@
 """Check that a fix which works for one pod also works for the pod's whole workload.
 
-The search for one pod runs a single scheduling cycle (the one-pod test), and may find that "add 1 node" gets a pod of
+The trial for one pod runs a single scheduling cycle (the one-pod test), and may find that "add 1 node" gets a pod of
 shop/web scheduled. But shop/web may have ten pending replicas, or a rollout that gets stuck halfway. So a trial
 repeats the user's whole simulation with the candidate fix. The candidate is then kept, extended (to "add 3 nodes"), or
 dropped.
@@ -9,14 +9,13 @@ dropped.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache, cached_property
 from math import ceil
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import CandidateFix, Verification, placed_on
 from kschedctl.advice.harms import judged
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import FailedSimulation, PodToFix
@@ -24,6 +23,7 @@ from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import change_step
 from kschedctl.causes.rollouts import without_surge
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
+from kschedctl.causes.steps.candidate_fix import CandidateFix, Verification, placed_on
 from kschedctl.causes.steps.edits import ObjectPatch
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
@@ -43,7 +43,7 @@ _MAX_PODS_TO_PLACE: Final = 500
 _MAX_NODES_FOR_RIVALS: Final = 32
 
 
-class Confirmation:
+class WorkloadTrial:
     """Tests candidate fixes for one workload in the `simulation` in which that workload is blocked.
 
     `earlier` holds the steps that the search has already chosen. Every trial applies them before the candidate.
@@ -68,12 +68,6 @@ class Confirmation:
         """Convert a candidate to a step that a trial can apply, or return None if `--changes` cannot express it."""
         step = change_step(fix, self.blocked.target, self._definitions)
         return step if self._definitions.can_make(step.changes) else None
-
-    def tested_step(self, fix: CandidateFix) -> ChangeStep:
-        """Convert a confirmed candidate to a step for the search, and keep what its tests have shown."""
-        step = change_step(fix, self.blocked.target, self._definitions)
-        self._trials.pod_trials[step.subject, step.text] = fix
-        return step
 
     def own_candidates(self) -> list[CandidateFix]:
         """Return the candidates that need no search: the pod group's, the cause's, and one for a stuck rollout."""
@@ -118,37 +112,39 @@ class Confirmation:
         only_adds_nodes = len(fix.steps) == 1 and fix.steps[0].with_node_count is not None
         if only_adds_nodes and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE:
             return self._with_enough_nodes(fix, tried)
-        restarts_pods = pod_patches(fix.steps) and self._running_count
-        if restarts_pods and (strategy := self._no_surge_step(self._missing_count(fix))):
-            retried = self._run_trial(replace(fix, steps=(*fix.steps, strategy)))
+        for larger in self._larger_versions(fix, tried.verification.unscheduled_replicas):
+            retried = self._run_trial(larger)
             if retried is not None and retried.verification.unscheduled_replicas == 0:
                 return retried
-        if any(step.with_pod_count for step in fix.steps):
-            return self._with_deeper_cut(fix, tried.verification.unscheduled_replicas)
-        if not fix.verification.node:
-            return self._with_scale_up(fix)
-        return None if _evicts_pods(fix) or pod_patches(fix.steps) else tried
+        helps_some_replicas = fix.verification.node and not (_evicts_pods(fix) or pod_patches(fix.steps))
+        return tried if helps_some_replicas else None
 
-    def _with_deeper_cut(self, fix: CandidateFix, unscheduled_count: int) -> CandidateFix | None:
-        """Return a fix that lowers requests far enough for all replicas, or None if no acceptable amount passes."""
-        pod_search = self.blocked.pod_search
-        assert pod_search is not None  # Only that search proposes such cuts.
-        replicas = max(self._replica_count or 0, unscheduled_count)
-        tried_texts = {fix.text}
+    def _larger_versions(self, fix: CandidateFix, unscheduled_count: int) -> Iterator[CandidateFix]:
+        """Yield a fix with room for its rollout, with deeper cuts, or with the nodes that an autoscaler would add."""
+        restarts_pods = pod_patches(fix.steps) and self._running_count
+        if restarts_pods and (strategy := self._no_surge_step(self._missing_count(fix))):
+            yield replace(fix, steps=(*fix.steps, strategy))
+        session = self._trials.question.session
+        if any(step.with_pod_count for step in fix.steps):
+            yield from self._deeper_cuts(fix, max(self._replica_count or 0, unscheduled_count))
+        elif not fix.verification.node and session.has_autoscaler and not session.autoscaling.enabled:
+            # A pod that its cause has corrected may fit only on a node that does not exist yet.
+            scale_up = CandidateStep(FixKind.AUTOSCALE, explicit_changes=(CountNewNodes(),))
+            yield replace(fix, steps=(*fix.steps, scale_up))
+
+    def _deeper_cuts(self, fix: CandidateFix, replicas: int) -> Iterator[CandidateFix]:
+        """Yield a fix with ever lower requests, for as long as those are acceptable."""
+        pod_trial = self.blocked.pod_trial
+        assert pod_trial is not None  # Only its candidates have such cuts.
         # A rollout needs room for one more pod, and placement rules may leave some of the free capacity unused.
         for count in (replicas, replicas + 1, 2 * replicas):
-            steps = _sized_for(fix.steps, count)
-            if steps is None:
-                return None
-            deeper = self._with_risks(replace(fix, steps=pod_search.composed(steps)))
+            if (steps := _sized_for(fix.steps, count)) is None:
+                return
+            deeper = self._with_risks(replace(fix, steps=pod_trial.composed(steps)))
             if deeper.risk is Risk.DISRUPTIVE and fix.risk is not Risk.DISRUPTIVE:
-                return None
-            if deeper.text not in tried_texts and self._can_try(deeper) and not self._is_ruled_out(deeper):
-                tried_texts.add(deeper.text)
-                tried = self._run_trial(deeper)
-                if tried is not None and tried.verification.unscheduled_replicas == 0:
-                    return tried
-        return None
+                return
+            if self._can_try(deeper) and not self._is_ruled_out(deeper):
+                yield deeper
 
     def _confirm_agent_repair(self, fix: CandidateFix) -> CandidateFix | None:
         """Confirm the repair of a node agent, such as a CSI DaemonSet, if all its pods then fit without preemption.
@@ -170,19 +166,6 @@ class Confirmation:
         """Run the workload's simulation with some steps. Return None if the steps cannot be applied."""
         trial = self._trials.attempt([self.simulation], steps)
         return trial.results[0] if trial else None
-
-    def _with_scale_up(self, fix: CandidateFix) -> CandidateFix | None:
-        """Retry one of the cause's own candidates, this time counting the nodes that the autoscaler would add.
-
-        A corrected pod may fit only on a node that does not exist yet. Return the extended fix if all replicas are
-        then scheduled, and None otherwise.
-        """
-        session = self._trials.question.session
-        if session.autoscaling.enabled or not session.has_autoscaler or fix.steps[0] not in self.blocked.own_steps:
-            return None
-        step = CandidateStep(FixKind.AUTOSCALE, explicit_changes=(CountNewNodes(),))
-        retried = self._run_trial(replace(fix, steps=(*fix.steps, step)))
-        return retried if retried is not None and retried.verification.unscheduled_replicas == 0 else None
 
     def _is_ruled_out(self, fix: CandidateFix) -> bool:
         """Return whether a fix would copy a misspelled value to another object, or the API server would reject it."""

@@ -1,11 +1,7 @@
-"""Find the cheapest changes that let one pod be scheduled.
+"""The cheap trial: apply a candidate to a fork of the cluster, and run the scheduler for one pod.
 
-For a pod that lacks CPU, the candidates may be "Uncordon n6", "Add 1 node" and "Lower the cpu request". The search
-takes them in order of cost, applies each to a fork of the cluster, and runs the scheduler for that one pod. It stops
-once it has enough fixes that no remaining candidate can beat.
-
-This test is quick, but says nothing about the workload's other replicas. So a caller can pass a `confirm` function,
-which repeats the user's whole simulation for the few candidates that pass.
+For a pod that lacks CPU, the candidates may be "Uncordon n6", "Add 1 node" and "Lower the cpu request". This trial
+rejects those with which not even one pod fits. It says nothing about the workload's other replicas.
 """
 
 from __future__ import annotations
@@ -19,22 +15,15 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
 from kschedctl.advice.evictions import eviction_risk
-from kschedctl.advice.fix import CandidateFix, Verification
-from kschedctl.advice.pod_ranking import (
-    best_fixes,
-    candidate_rank,
-    count_at_least_as_good,
-    idea_key,
-    includes_steps,
-    with_final_cost,
-)
-from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
-from kschedctl.causes.steps.candidate import CandidateSteps, LastResort
+from kschedctl.causes.steps.candidate import CandidateSteps, LastResort, idea_key, includes_steps
+from kschedctl.causes.steps.candidate_fix import CandidateFix, Verification
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
 from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import highest_risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -43,8 +32,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 _MAX_CANDIDATES_PER_LAST_RESORT: Final = 3
-_MAX_LAST_RESORTS: Final = 2
-"""A screen shows one step and one alternative."""
+_COST_PER_PREEMPTED_POD: Final = 0.5
 
 Confirm = Callable[[CandidateFix], CandidateFix | None]
 """Simulates a fix for all replicas. Returns the fix with that result, or None if it should not be suggested."""
@@ -57,7 +45,7 @@ def any_steps(_: CandidateSteps) -> bool:
     return True
 
 
-def prepare_pod_search(
+def prepare_pod_trial(
     session: Session,
     pod: Pod | PodRecord,
     decision: Decision | AdmissionRejection,
@@ -67,14 +55,14 @@ def prepare_pod_search(
     closed_nodes: Collection[str] = (),
     allows: Allows = any_steps,
     last_resorts: Sequence[LastResort] = (),
-) -> PodSearch:
-    """Collect the candidates for a pod that is unschedulable or rejected, and return the search that tests them.
+) -> PodTrial:
+    """Collect the candidates for a pod that is unschedulable or rejected, and return the trial that tests them.
 
     Args:
         session: The cluster. It must stay in the state in which `decision` was made until the search has run.
         pod: The pod.
         decision: What the scheduler or admission decided about the pod.
-        limits: When the search stops, and whether it may suggest disruptive fixes.
+        limits: How many candidates may be tested, and whether disruptive ones count.
         costs: The cost of each kind of fix.
         closed_nodes: The nodes that the user drains or cordons. No candidate patches them.
         allows: A filter for the candidates.
@@ -104,7 +92,7 @@ def prepare_pod_search(
             unconditional = [last_resort for last_resort in last_resorts if not last_resort.condition]
             candidates += _last_candidates(generator, unconditional, costs)
     verifier = FixVerifier(session, unbound_pod)
-    return PodSearch(verifier, filter(allows, candidates), limits, costs, last_resorts=filter(allows, last_candidates))
+    return PodTrial(verifier, filter(allows, candidates), limits, costs, last_resorts=filter(allows, last_candidates))
 
 
 def _last_candidates(
@@ -132,45 +120,40 @@ def _calls_extenders(session: Session, decision: Decision) -> bool:
     return scheduler.transport is not None and bool(scheduler.extenders.interested_clients(decision.pod.pod))
 
 
-def suggestions_for_node(
+def trial_for_node(
     session: Session, pod: Pod | PodRecord, decision: Decision, node_row: int, *, costs: Mapping[str, float] = COSTS
-) -> list[CandidateFix]:
-    """Return fixes that make one node feasible. Another node may still score higher."""
-    if _calls_extenders(session, decision):
-        return []
+) -> PodTrial:
+    """Return the trial that passes if one node becomes feasible. Another node may still score higher."""
     unbound_pod = as_unbound_pod(pod)
-    candidates = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
-    verifier = FixVerifier(session, unbound_pod)
+    generator = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
+    candidates = () if _calls_extenders(session, decision) else generator.for_node(node_row)
     node = session.cluster.nodes.names[node_row]
-    return PodSearch(verifier, candidates.for_node(node_row), DEFAULT_LIMITS, costs, node).run()
-
-
-def preferences_for_node(
-    session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
-) -> list[CandidateFix]:
-    """Return fixes that make the scheduler pick a feasible node: a preferred affinity, or cordoning better nodes."""
-    unbound_pod = as_unbound_pod(pod)
     verifier = FixVerifier(session, unbound_pod)
+    return PodTrial(verifier, candidates, DEFAULT_LIMITS, costs, accepts=lambda result: node in result.nodes)
+
+
+def trial_for_preference(
+    session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
+) -> PodTrial:
+    """Return the trial that passes if the scheduler picks a feasible node over those that now score higher."""
+    unbound_pod = as_unbound_pod(pod)
     node = session.cluster.nodes.objects[node_row]
     competing_nodes = [session.cluster.nodes.objects[row] for row in competing_rows]
-    fixes = []
-    for steps in preference_fixes(to_document(unbound_pod), node, competing_nodes):
-        verification = verifier.verify(steps)
-        if verification is not None and verification.node == node.name:
-            fixes.append(CandidateFix(verifier.compose_steps(steps), fix_cost(steps), verification))
-    return fixes
+    candidates = preference_fixes(to_document(unbound_pod), node, competing_nodes)
+    verifier = FixVerifier(session, unbound_pod)
+    return PodTrial(verifier, candidates, FULL_LIMITS, accepts=lambda result: result.node == node.name)
 
 
-class PodSearch:
-    """Tests candidates in order of cost, until enough of them get the pod scheduled.
+class PodTrial:
+    """The candidates for one pod, and their test.
 
     Args:
         verifier: Schedules the pod with a candidate in a fork of the cluster.
         candidates: The candidates, in any order.
-        search_limits: When to stop, and whether disruptive fixes count.
+        search_limits: How many may be tested, and whether disruptive ones count.
         costs: The cost of each kind of fix.
-        node: The node that a fix must make feasible. By default, any node will do.
-        last_resorts: Candidates that are generated and tested only if no other works, the best first.
+        accepts: Whether the pod has gone where it should. By default, any node will do.
+        last_resorts: Candidates that are generated only on demand, the best first.
     """
 
     def __init__(
@@ -179,100 +162,80 @@ class PodSearch:
         candidates: Iterable[CandidateSteps],
         search_limits: SearchLimits,
         costs: Mapping[str, float] = COSTS,
-        node: str | None = None,
         *,
+        accepts: Callable[[Verification], bool] = lambda _: True,
         last_resorts: Iterable[CandidateSteps] = (),
     ) -> None:
         self._verifier = verifier
-        self._limits = search_limits
+        self.limits = search_limits
         self.costs = costs
-        self._required_node = node
-        self._candidates = sorted(candidates, key=lambda steps: candidate_rank(steps, costs))
+        self._accepts = accepts
+        self.candidates = sorted(candidates, key=lambda steps: (_is_disruptive(steps), fix_cost(steps, costs)))
         self._lazy_last_resorts = last_resorts
 
     @cached_property
-    def _last_resorts(self) -> list[CandidateSteps]:
+    def last_resorts(self) -> list[CandidateSteps]:
+        """The candidates to test if no other works."""
         return list(self._lazy_last_resorts)
-
-    def run(self, confirm: Confirm | None = None, known: Iterable[CandidateFix] = ()) -> list[CandidateFix]:
-        """Return the best fixes, cheapest first and disruptive ones last. `known` fixes compete without a test."""
-        limits = self._limits
-        fix_by_idea = {idea_key(fix.steps): with_final_cost(fix, self.costs) for fix in known}
-        for steps in self._candidates:
-            rank = candidate_rank(steps, self.costs)
-            complete_fixes = {idea: fix for idea, fix in fix_by_idea.items() if not _unscheduled_count(fix)}
-            if count_at_least_as_good(complete_fixes.values(), rank) >= limits.max_fixes:
-                break
-            if rank.is_disruptive and not limits.allow_disruptive:
-                continue
-            is_affordable = self._verifier.trial_count < limits.max_trials or self._verifier.is_cached(steps)
-            if not is_affordable or _is_redundant(steps, complete_fixes):
-                continue
-            fix = self._test_and_confirm(steps, confirm)
-            if fix is None or (fix.risk is Risk.DISRUPTIVE and not limits.allow_disruptive):
-                continue
-            # `confirm` may have added a rollout strategy, which does not make the fix another idea.
-            idea = idea_key(step for step in fix.steps if step.kind is not FixKind.ROLLOUT)
-            if idea not in fix_by_idea or _unscheduled_count(fix) < _unscheduled_count(fix_by_idea[idea]):
-                fix_by_idea[idea] = fix
-        fixes = best_fixes(fix_by_idea.values(), limits, self.costs)
-        if not fixes:
-            return self._working_last_resorts(self._last_resorts, confirm)
-        if len(fixes) < limits.max_fixes and all(FixKind.REQUEST in fix.kinds for fix in fixes):
-            # The pod may need all that it requests, and then only larger nodes help.
-            larger_nodes = [steps for steps in self._last_resorts if steps[0].kind is FixKind.NEW_NODE]
-            fixes += self._working_last_resorts(larger_nodes, confirm)
-        return fixes
 
     def composed(self, steps: CandidateSteps) -> CandidateSteps:
         """Return some candidates with their patches adjusted to apply one after another."""
         return self._verifier.compose_steps(steps)
 
-    def _working_last_resorts(
-        self, candidates: Iterable[CandidateSteps], confirm: Confirm | None
-    ) -> list[CandidateFix]:
-        """Return the first last resorts that leave no replica unscheduled, each a different idea."""
-        fix_by_idea: dict[object, CandidateFix] = {}
+    def passing(
+        self, candidates: Iterable[CandidateSteps], known: Sequence[CandidateFix] = (), confirm: Confirm | None = None
+    ) -> Iterator[CandidateFix]:
+        """Test candidates one by one on demand, and yield those that pass, also `confirm` if it is given.
+
+        A candidate is skipped if it only varies or extends an earlier or `known` one that schedules all replicas.
+        """
+        passed = list(known)
         for steps in candidates:
-            if len(fix_by_idea) == _MAX_LAST_RESORTS or idea_key(steps) in fix_by_idea:
+            complete = (fix.steps for fix in passed if not fix.verification.unscheduled_replicas)
+            if any(idea_key(steps) == idea_key(other) or includes_steps(steps, other) for other in complete):
                 continue
-            fix = self._test_and_confirm(steps, confirm)
-            # The test drops unneeded steps, possibly the one that states the condition.
-            if fix is None or not fix.steps[0].is_last_resort:
-                continue
-            if fix.risk is not Risk.DISRUPTIVE and not _unscheduled_count(fix):
-                fix_by_idea.setdefault(idea_key(fix.steps), fix)
-        return list(fix_by_idea.values())
+            fix = self._test(steps)
+            if fix is not None and confirm is not None:
+                fix = confirm(fix)
+            if fix is not None and (self.limits.allow_disruptive or fix.risk is not Risk.DISRUPTIVE):
+                passed.append(fix)
+                yield self.priced(fix)
 
-    def _test_and_confirm(self, steps: CandidateSteps, confirm: Confirm | None) -> CandidateFix | None:
-        """Test a candidate for one pod and then with `confirm`. Return the fix with its cost if it passes both."""
-        fix = self._test_for_one_pod(steps)
-        if fix is not None and confirm is not None:
-            fix = confirm(fix)
-        return None if fix is None else with_final_cost(fix, self.costs)
+    def priced(self, fix: CandidateFix) -> CandidateFix:
+        """Return a tested fix with the cost of its steps, plus a charge for the pods that it strands or preempts."""
+        cost = fix_cost(fix.steps, self.costs)
+        if FixKind.MOVE in fix.kinds:
+            # Moving a pod whose replacement gets no node is really an eviction, and costs as much.
+            stranded_count = sum(pod.target_node is None for pod in fix.verification.evicted_pods)
+            cost += stranded_count * (self.costs[FixKind.EVICT] - self.costs[FixKind.MOVE])
+        cost += _COST_PER_PREEMPTED_POD * len(fix.verification.victims)
+        return replace(fix, cost=round(cost, 2))
 
-    def _test_for_one_pod(self, steps: CandidateSteps) -> CandidateFix | None:
+    def _test(self, steps: CandidateSteps) -> CandidateFix | None:
         """Return the needed steps as a fix, or None if the pod does not fit or the evictions are unacceptable."""
+        is_last_resort = steps[0].is_last_resort  # There are few, and the others may have used up the budget.
+        is_affordable = self._verifier.trial_count < self.limits.max_trials or self._verifier.is_cached(steps)
+        if not (is_affordable or is_last_resort) or (_is_disruptive(steps) and not self.limits.allow_disruptive):
+            return None
         verification = self._schedule_pod(steps, allow_preemption=steps[0].kind is FixKind.PRIORITY)
         if verification is None:
             return None
         steps, verification = self._drop_unneeded_steps(steps, verification)
         risk = eviction_risk(self._verifier, verification)
-        if risk is None:
+        # The step that states the condition of a last resort may be among those that were dropped.
+        if risk is None or (is_last_resort and not steps[0].is_last_resort):
             return None
         if steps[0].kind is FixKind.PRIORITY and steps[0].risk is not None:
             # Preemption is the purpose of this step, so the risk that it declares stands unless a pod is lost.
             risk = steps[0].risk if self._victims_can_restart(verification) else Risk.DISRUPTIVE
-        if risk is Risk.DISRUPTIVE and not self._limits.allow_disruptive:
+        if risk is Risk.DISRUPTIVE and not self.limits.allow_disruptive:
             return None
         return CandidateFix(self._verifier.compose_steps(steps), verification=verification, trial_risk=risk)
 
     def _schedule_pod(self, steps: CandidateSteps, *, allow_preemption: bool = False) -> Verification | None:
         """Return where the pod goes with the steps, or None if it fits on no node, or not on the required node."""
         verification = self._verifier.verify(steps, allow_preemption=allow_preemption)
-        if verification is None or self._required_node is None:
-            return verification
-        return verification if self._required_node in verification.nodes else None
+        return verification if verification and self._accepts(verification) else None
 
     def _victims_can_restart(self, verification: Verification) -> bool:
         """Return whether every preempted pod has a controller that could replace it on another node."""
@@ -297,13 +260,5 @@ class PodSearch:
         return steps, verification
 
 
-def _unscheduled_count(fix: CandidateFix) -> int:
-    """Return how many replicas are known to stay unscheduled with a fix. That is 0 if only one pod was tested."""
-    return fix.verification.unscheduled_replicas or 0
-
-
-def _is_redundant(steps: CandidateSteps, complete_fix_by_idea: Mapping[object, CandidateFix]) -> bool:
-    """Return whether a candidate only varies or extends a fix that already works, and so needs no test."""
-    if idea_key(steps) in complete_fix_by_idea:
-        return True
-    return any(includes_steps(steps, fix.steps) for fix in complete_fix_by_idea.values())
+def _is_disruptive(steps: CandidateSteps) -> bool:
+    return highest_risk(steps) is Risk.DISRUPTIVE
