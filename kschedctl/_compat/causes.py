@@ -37,6 +37,16 @@ _OLD_STEP_FIELDS: Final = (
     "with_node_count",
 )
 """The released fields of `ChangeStep`, in the order of its positional arguments."""
+_OLD_REMARK_FIELDS: Final = (
+    "covers_symptom",
+    "is_detail",
+    "is_aside",
+    "stated_change",
+    "requirement",
+    "headline_clause",
+    "as_evidence",
+    "last_resorts",
+)
 
 
 def step_as_candidate(*args: Any, **kwargs: Any) -> CandidateStep:
@@ -49,6 +59,11 @@ def step_as_candidate(*args: Any, **kwargs: Any) -> CandidateStep:
     for name in ("subject", "places", "scaled", "parts"):
         fields.pop(name, None)
     return CandidateStep(**fields)
+
+
+def remark_by_position(*args: Any, **kwargs: Any) -> Remark:
+    """Return a remark for the released order of its arguments, which differs after the seventh."""
+    return Remark(*args[:7], **dict(zip(_OLD_REMARK_FIELDS, args[7:], strict=False), **kwargs))
 
 
 def facts_after(self: BlockCause, condition: str) -> Iterator[Remark]:

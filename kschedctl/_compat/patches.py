@@ -25,6 +25,8 @@ def patch_module(module: ModuleType) -> None:
     key = module.__name__.partition(".")[2]
     for old, new in OLD_MEMBERS.get(key, {}).items():
         setattr(*_owner_and_name(module, old), _OldMember(f"{module.__name__}.{old}", new))
+    for name, defaults in OLD_FIELDS.get(key, {}).items():
+        _add_old_fields(module, getattr(module, name), defaults)
     for path, (is_old, target) in OLD_CALLS.get(key, {}).items():
         owner, name = _owner_and_name(module, path)
         current = vars(owner)[name]
@@ -33,8 +35,6 @@ def patch_module(module: ModuleType) -> None:
             continue
         wrapper = _accepting_old_calls(getattr(current, "__func__", current), is_old, target)
         setattr(owner, name, classmethod(wrapper) if isinstance(current, classmethod) else wrapper)
-    for name, defaults in OLD_FIELDS.get(key, {}).items():
-        _add_old_fields(module, getattr(module, name), defaults)
     for name, target in OLD_SUBCLASSES.get(key, {}).items():
         _adapt_old_subclasses(getattr(module, name), target)
 

@@ -195,6 +195,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
         )
     },
     "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
+    "causes.base": {"Remark": (lambda args, _: len(args) > 7, "causes:remark_by_position")},
     "causes.steps.step": {"ChangeStep": (_passes_old_step_fields, "causes:step_as_candidate")},
     "operations.inspectors": {"inspector": (_passes("suggest"), "pod_search:suggesting_inspector")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},

@@ -167,3 +167,10 @@ def test_cause_can_quote_the_facts_of_another():
         (fact,) = cause_with_default("recurs", value=False).facts_after("before")
 
     assert fact.text == "before, tier tin was retired"
+
+
+def test_remark_takes_its_released_arguments_by_position():
+    with pytest.deprecated_call():
+        remark = Remark("Growth", "it grows", "", (), (), (), "", True, False, False, "/spec/replicas")
+
+    assert (remark.covers_symptom, remark.is_aside, remark.stated_change) == (True, False, "/spec/replicas")
