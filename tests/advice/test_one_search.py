@@ -4,6 +4,7 @@ import pytest
 
 from kschedctl import Cordon
 from kschedctl.advice.question import STILL_FAILS
+from kschedctl.advice.search import loop
 from kschedctl.advice.search.proof import Judge
 from kschedctl.advice.sources import table
 from kschedctl.causes.steps.kinds import FixKind
@@ -132,3 +133,48 @@ def test_quota_that_refuses_a_surge_pod_is_raised_before_the_strategy_changes(co
     fixes = searched_fixes(Case(command, cluster, [web(2, image="example.com/app:2")]))
 
     assert [fix["kinds"] for fix in fixes] == [["quota"], ["rollout"]]
+
+
+@pytest.mark.slow
+@gallery
+def test_no_command_has_a_search_of_its_own(name, monkeypatch):
+    monkeypatch.setattr(loop._Search, "run", lambda _: [])
+
+    assert searched_fixes(causes.CASES[name]) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("sources", "kinds"), [(table.SOURCES, [["typo"]]), ([], [])])
+def test_fixes_for_one_node_come_from_the_sources_and_copy_no_typo(sources, kinds, monkeypatch):
+    monkeypatch.setattr(table, "SOURCES", sources)
+    cluster = [labeled(s.node("a1"), {"disk": "premium"})]
+
+    report = Case("explain --node a1", cluster, [web(nodeSelector={"disk": "premum"})]).run().report
+
+    assert [fix["kinds"] for fix in report["stories"][0]["fixes"]] == kinds
+
+
+@pytest.mark.slow
+def test_setting_that_many_workloads_share_is_changed_before_a_node_is_added():
+    def spread_app(name):
+        rule = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule"}
+        rule["labelSelector"] = {"matchLabels": {"app": name}}
+        return app(name, "a1", "", cpu=100, pod={"topologySpreadConstraints": [rule]})
+
+    apps = [obj for name in ("api", "cart", "mail", "web") for obj in spread_app(name)]
+
+    first, *_ = searched_fixes(Case("simulate", [s.node("a1"), s.node("reserved", tainted=True), *apps]))
+
+    assert (first["proof"], changed_names([first])) == ("passes", {"api", "cart", "mail", "web"})
+
+
+@pytest.mark.slow
+@commands
+def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
+    cluster = [s.node("small", cpu=1000), s.node("a1")]
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "tool", "namespace": m.NAMESPACE}}
+    pod["spec"] = {"nodeName": "small", **container(2000)}
+
+    first, *_ = searched_fixes(Case(command, cluster, [pod]))
+
+    assert (first["proof"], first["changes"][0]["patch"]) == ("passes", [{"op": "remove", "path": "/spec/nodeName"}])

@@ -43,6 +43,8 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.workload import workload_key
 
 
 def recreate_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
@@ -104,19 +106,20 @@ def old_revision_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
 
 def node_name_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
     """Let the scheduler place the pods that `nodeName` sends to a node that rejects them or is drained."""
+    new_pods = {workload_key(obj): obj for obj in failures.spec.manifests if isinstance(obj, Pod)}
     for _simulation, result in failures.failing[:1]:
         returning = result.returning_pods if isinstance(result, DrainSimulation) else ()
         for key in dict.fromkeys(pod.workload for pod in (*result.kubelet_rejected, *returning)):
-            workload = result.api_state.ownership.workload(key)
-            if not isinstance(workload, Deployment | StatefulSet) or workload.metadata.controller:
+            workload = result.api_state.ownership.workload(key) or new_pods.get(key)
+            if not isinstance(workload, Deployment | StatefulSet | Pod) or workload.metadata.controller:
                 continue
-            spec = workload.spec.template.spec
+            spec = workload.spec if isinstance(workload, Pod) else workload.spec.template.spec
             if not spec.node_name or any(volume.host_path for volume in spec.volumes):
                 continue  # on another node, the pods would start without the data of their hostPath
-            operation = remove_op("spec", "template", "spec", "nodeName")
+            operation = remove_op(*template_path(key.kind), "spec", "nodeName")
             step = ChangeStep(
                 FixKind.SETTING,
-                "Remove spec.nodeName from the pod template",
+                "Remove spec.nodeName" if key.kind == "Pod" else "Remove spec.nodeName from the pod template",
                 changes=tuple(patch_changes(Reference(*key), [operation], failures.definitions)),
                 consequence=f"first check that the pods need no data or hardware of {spec.node_name}",
                 workloads=frozenset([key]),
