@@ -19,6 +19,7 @@ class Wording(ReportObject, frozen=True):
     names_workload: Annotated[bool, doc("Whether `reason` itself says what happens to which workload.")] = False
     asides: Annotated[tuple[str, ...], doc("The sentences of `evidence` that the default view leaves out.")] = ()
     proposals: Annotated[tuple[Proposal, ...], doc("The changes with which `advice` is tested.")] = ()
+    alternative: Annotated[str, doc("The way without an outage, if `advice` has one.")] = ""
 
 
 def describe_command(kind: str, namespace: str, name: str = "") -> str:

@@ -88,6 +88,7 @@ def attached_elsewhere_wording(claim: str, node: str, holder: str, holder_node: 
         f"the new pod needs ReadWriteOnce PVC {claim}, which the old pod uses on {holder_node}",
         (conflict, "The old pod stays until the new one is ready."),
         "At the cost of an outage, set the Deployment's strategy to Recreate, so that the old pod stops first",
+        alternative="Copy the data to a ReadWriteMany volume if two pods may share it, and keep rolling updates",
     )
 
 

@@ -114,6 +114,10 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.evidence`."""
         return [*self.words.evidence, *(as_sentence(fact.text) for fact in self.facts()[1:])]
 
+    def alternative(self) -> str:
+        """See `BlockCause.alternative`."""
+        return self.words.alternative
+
     def asides(self) -> list[str]:
         """See `BlockCause.asides`."""
         return [*self.words.asides, *super().asides()]

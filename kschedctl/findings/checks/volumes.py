@@ -327,7 +327,9 @@ def multi_attach(
     words = attached_elsewhere_wording(
         conflict.claim, conflict.node, conflict.holder.full_name, conflict.holder_node, is_rollout=True
     )
-    return replace(finding, message=words.reason, evidence=words.evidence, follows_state=True)
+    return replace(
+        finding, message=words.reason, evidence=words.evidence, alternative=words.alternative, follows_state=True
+    )
 
 
 @runs_on(Disruptions)

@@ -166,7 +166,7 @@ def _steps(report: Drain, entries: Sequence[Blocked]) -> Iterator[NextStep]:
     if report.upgrade or not report.nodes[1:]:
         return
     if report.deadlocks and _cordoned_nodes(entries):
-        yield NextStep.untested("Try one node at a time, with --replace --max-surge 0 --max-unavailable 1")
+        yield NextStep.untested("Test a rolling replacement, with --replace --max-surge 0 --max-unavailable 1")
     yield from _nodes_to_keep(report)
 
 
