@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import STILL_FAILS, FixOutcome
+from kschedctl.advice.search.proof import in_scenario
 from kschedctl.observer import Observer
 from kschedctl.operations.advice_results import AdviceResults
 from kschedctl.operations.advice_trials import AdviceTrials
@@ -56,7 +57,7 @@ def _with_tested_advice(run: ScenarioRun, rerun: Rerun) -> ScenarioRun:
         return run
     trials = AdviceTrials(prepared.cluster, prepared.release, lambda changes: _answer_of(rerun(changes).report))
     results = trials.run(_answer_of(run.report))
-    fixes = [replace(fix, scenario=run.report.name) for fix in results.fixes]
+    fixes = in_scenario(results.fixes, run.report.name)
     return _revised(replace(run, report=with_further_fixes(run.report, fixes), fixes=[*run.fixes, *fixes]), results)
 
 

@@ -111,7 +111,10 @@ def run_scenario(
     report = scenario_report(
         scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact, repository_sources=sources
     )
-    fixes = [replace(fix, scenario=scenario.name) for fix in diagnosis.fixes]
+    if fixes := diagnosis.fixes:
+        from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
+
+        fixes = in_scenario(fixes, scenario.name)
     return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
 
 
@@ -248,7 +251,8 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
     fixes: list[Fix] = []
     suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
     if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
-        from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note, without_failed_advice
+        from kschedctl.advice.search.proof import with_preemption_note
+        from kschedctl.operations.scenario_fixes import scenario_advice, without_failed_advice
 
         blockers = [caveat for caveat in summary.caveats if caveat.blocks]
         with fix_errors():

@@ -8,13 +8,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
 from kschedctl.advice.sources.placement_steps import placement_steps
 from kschedctl.advice.trials import without_preemption
 from kschedctl.causes.base import named
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.objects.phrases import join_sentences
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.questions import Advice, failures_of_checks
@@ -121,16 +118,6 @@ def failed_simulations(
     )
     main = without_preemption(Question()) if expectations.no_preemption else Question()
     return [main, *(simulation.question for simulation in simulations)]
-
-
-def with_preemption_note(fix: Fix) -> Fix:
-    """Say why a higher priority schedules the pods and still does not pass."""
-    note = "this gate rejects preemption, unless a scenario omits noPreemption"
-    steps = (
-        replace(step, consequence=join_sentences(step.effect, note)) if step.kind is FixKind.PRIORITY else step
-        for step in fix.steps
-    )
-    return fix if fix.is_complete else replace(fix, steps=tuple(steps))
 
 
 def _release_simulations(

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.question import FixOutcome
-from kschedctl.advice.search.proof import limited_by
+from kschedctl.advice.search.proof import in_scenario, limited_by
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.gate_scenario import diagnose_scenario
@@ -37,7 +37,7 @@ def with_diagnosis(report: SweepReport, base: Scenario, inputs: SharedInputs, tr
     name = ", ".join(f"{axis.name} {label}" for axis, label in zip(report.axes, worst.axis_labels, strict=True))
     outcome = FixOutcome(is_blocked=len(trials) > 1)  # the other scenarios are not run again
     with fix_errors():
-        fixes = [fix_report(limited_by(replace(fix, scenario=name), outcome)) for fix in diagnosis.fixes]
+        fixes = [fix_report(limited_by(fix, outcome)) for fix in in_scenario(diagnosis.fixes, name)]
         report = replace(report, fixes=fixes)
     return replace(report, blocked_workloads=merged_entries(blocked))
 

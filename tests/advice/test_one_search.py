@@ -6,8 +6,9 @@ from kschedctl import Cordon
 from kschedctl.advice.question import STILL_FAILS
 from kschedctl.advice.search import loop
 from kschedctl.advice.search.proof import Judge
+from kschedctl.advice.search.ranking import ranked
 from kschedctl.advice.sources import table
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from tests.gallery import causes
 from tests.support import manifests as m
@@ -178,3 +179,37 @@ def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
     first, *_ = searched_fixes(Case(command, cluster, [pod]))
 
     assert (first["proof"], first["changes"][0]["patch"]) == ("passes", [{"op": "remove", "path": "/spec/nodeName"}])
+
+
+@pytest.mark.slow
+@gallery
+@pytest.mark.parametrize("as_check", [False, True])
+def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):
+    judge_by_fix = {}
+    make_fix = Judge.fix
+
+    def remember(judge, draft):
+        assert {type(step) for step in draft.steps} == {ChangeStep}
+        fix = make_fix(judge, draft)
+        judge_by_fix[id(fix)] = judge
+        return fix
+
+    def check_first(*args):
+        fixes = ranked(*args)
+        for fix in fixes[:1]:
+            optional = [step for step in fix.steps if step.kind not in (FixKind.EDIT, *MISTAKE_KINDS)]
+            for step in optional if fix.proof == "passes" and fix.steps[1:] else ():
+                fewer = tuple(other for other in fix.steps if other is not step)
+                needless.append(judge_by_fix[id(fix)].outcome(fewer).passes)
+        return fixes
+
+    needless = []
+    monkeypatch.setattr(Judge, "fix", remember)
+    monkeypatch.setattr(loop, "ranked", check_first)
+
+    case = causes.CASES[name]
+    has_pods_on_nodes = {"Node", "Pod"} <= {obj["kind"] for obj in case.files["cluster"]}
+    result = (Case("check", case.files["cluster"]) if as_check and has_pods_on_nodes else case).run()
+
+    assert "internal error" not in result.stderr
+    assert not any(needless)

@@ -23,6 +23,7 @@ from kschedctl.advice.trials import Trials
 from kschedctl.causes.steps.candidate_fix import placed_on
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
+from kschedctl.objects.phrases import join_sentences
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -164,6 +165,21 @@ def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
         remaining=fix.remaining | outcome.remaining,
         obstacle=outcome.obstacle,
     )
+
+
+def in_scenario(fixes: Iterable[Fix], name: str | None) -> list[Fix]:
+    """Limit the claims of some fixes to the one scenario in which they were tested."""
+    return [replace(fix, scenario=name) for fix in fixes]
+
+
+def with_preemption_note(fix: Fix) -> Fix:
+    """Say why a higher priority schedules the pods and still does not pass."""
+    note = "this gate rejects preemption, unless a scenario omits noPreemption"
+    steps = (
+        replace(step, consequence=join_sentences(step.effect, note)) if step.kind is FixKind.PRIORITY else step
+        for step in fix.steps
+    )
+    return fix if fix.is_complete else replace(fix, steps=tuple(steps))
 
 
 def beside_other_failures(report: _Report, proof: Proof) -> _Report:
