@@ -76,13 +76,17 @@ def terminating_wording(pod: Pod, *, is_node_down: bool) -> Wording:
 
 def failed_job_wording(record: Record, evictions: Iterable[PastEviction]) -> Wording:
     """Word the condition of a Job that has failed, and the latest of the `evictions` that hit one of its pods."""
-    evicted = [
-        f"Its pod {each.pod.name} was {each.evictor.outcome}." for each in evictions if each.workload == record.subject
-    ]
+    own_evictions = [each for each in evictions if each.workload == record.subject]
+    evicted = [f"Its pod {each.pod.name} was {each.evictor.outcome}." for each in own_evictions]
+    advice = "Find out why it failed, and then recreate the Job"
+    # The kubelet may have evicted a pod for its own usage, and would do so again.
+    is_disrupted = any("Evicted" not in each.evictor.status_reasons for each in own_evictions)
+    if is_disrupted and record.reason == "BackoffLimitExceeded":
+        advice = "Recreate the Job with a podFailurePolicy that ignores DisruptionTarget, if its work can be repeated"
     return Wording(
         _JOB_FAILURES.get(record.reason, "the Job has failed"),
         (*evicted[:1], f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods."),
-        "Find out why it failed, and then recreate the Job",
+        advice,
         (describe_command(*record.subject),),
     )
 

@@ -307,5 +307,5 @@ def test_pdbs_are_bypassed_only_on_the_only_node(run_on, is_only_node):
     pod = custom_pod(m.manifest("longhorn.io/v1beta2", "InstanceManager", "im"), "im", "a1", labels)
     nodes = [m.node("a1")] if is_only_node else NODES
     screen = run_on("drain", [*nodes, pod, budget("im", labels)], [], "a1")[1]
-    assert ("--disable-eviction" in screen) == is_only_node
+    assert ("--disable-eviction" in screen) == ("writes" in screen) == is_only_node
     assert "kubectl drain" not in screen

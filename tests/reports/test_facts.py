@@ -221,6 +221,15 @@ def test_failed_job_names_only_its_own_evicted_pod(owner):
     assert ("victim" in report["blocked"][0]["cause"]["evidence"][0]) == (owner == "run")
 
 
+@pytest.mark.parametrize("is_drained", [True, False])
+def test_job_is_told_to_ignore_disruptions_unless_the_kubelet_has_evicted_its_pod(is_drained):
+    job = r.job("run", conditions=[r.condition("Failed", "True", "BackoffLimitExceeded")])
+    drained = {"conditions": [r.condition("DisruptionTarget", "True", "EvictionByEvictionAPI")]}
+    pod = patched(r.pod("victim", job, phase="Failed"), status=drained if is_drained else {"reason": "Evicted"})
+    report = Case("explain job/run -n shop", [r.node("a1"), job, pod]).report()
+    assert ("podFailurePolicy" in report["blocked"][0]["cause"]["nextStep"]) == is_drained
+
+
 def test_headline_of_a_stalled_drain_names_the_workload():
     replicas = running(web(3, 100, **m.one_per_node("web")), "a1", "a2", "")
     case = Case("drain a1", [m.node("a1"), m.node("a2"), *replicas, m.pdb("web", maxUnavailable=1)])

@@ -165,7 +165,10 @@ def _budget_names(pdbs: Sequence[WorkloadKey]) -> str:
 
 def _bypass_step(node: str) -> str:
     """Word the way to drain a cluster's only node, from which an operator can move nothing."""
-    return f"Accept an outage and drain with --disable-eviction. The pods return after you uncordon {node}"
+    return (
+        "Accept an outage, and stop the workloads that use its volumes, so that they lose no writes. "
+        f"Then drain with --disable-eviction. The other pods return after you uncordon {node}"
+    )
 
 
 def _budgets_on_only_node(rule: LiftedBudget, pdbs: Sequence[WorkloadKey], node: str) -> Finding:

@@ -178,6 +178,8 @@ def _passing_step(passing: PassingDrain, nodes: Sequence[str]) -> NextStep:
         instruction += " if the emptyDir data may be lost"
     other_losses = [loss for loss in passing.losses if not loss.volume]
     price = loss_sentences(other_losses)
+    if "--disable-eviction" in flags:
+        price.append("If the protected pods serve volumes, first stop their users, which could otherwise lose writes.")
     if "--disable-eviction" in flags and other_losses == passing.losses:
         price.append(f"The pods return after you uncordon {nodes[0]}.")
     return NextStep(
