@@ -157,6 +157,7 @@ class ApiState(Store):
         notes: Remarks for the report.
         documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
         load_factors: By how much `Grow` changes have multiplied the load of autoscaled workloads.
+        set_aside: The pending pods that no new node helps, as `namespace/name`.
         right_sizings: What each `RightSize` change has patched and skipped.
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
@@ -192,6 +193,7 @@ class ApiState(Store):
         self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
         self.template_daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None
         self.load_factors: dict[WorkloadKey, float] = {}
+        self.set_aside: frozenset[str] = frozenset()
         self.right_sizings: tuple[RightSizing, ...] = ()
         self.loaded = self.snapshot()
         self.immediate_volumes = ImmediateVolumes(self.loaded)

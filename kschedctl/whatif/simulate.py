@@ -74,6 +74,7 @@ class SimulationSpec(Struct, frozen=True):
         release: The files that `manifests` are from. Admission also reads their kinds that are not simulated.
         resumed: The workloads whose controllers go on with what they have begun in the input.
         is_about_present: Whether the question is the cluster as it is, so that every pod in it has to start.
+        set_aside: The result of `pending_beyond_help`. These pods stay out of the verdict.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -94,6 +95,11 @@ class SimulationSpec(Struct, frozen=True):
     release: ManifestSet | None = None
     resumed: tuple[WorkloadKey, ...] = ()
     is_about_present: bool = False
+    set_aside: frozenset[str] = frozenset()
+
+    def ignores(self, pod: TrackedPod) -> bool:
+        """Return whether a pod may stay pending, because it already was."""
+        return pod.was_pending and (self.ignore_pending or pod.name in self.set_aside)
 
     @property
     def model(self) -> EffectsModel:
@@ -172,10 +178,10 @@ class SimulationResult:
     @property
     def pods_in_verdict(self) -> list[TrackedPod]:
         """The tasks that count for the verdict. A stuck rollout counts with the pods that it had left pending."""
-        if not self.spec.ignore_pending:
+        if not (self.spec.ignore_pending or self.spec.set_aside):
             return self.tasks
         stuck = {rollout.workload for rollout in self.stuck_rollouts}
-        return [pod for pod in self.tasks if pod.placed or not pod.was_pending or pod.workload in stuck]
+        return [pod for pod in self.tasks if pod.placed or not self.spec.ignores(pod) or pod.workload in stuck]
 
     @property
     def unscheduled(self) -> list[TrackedPod]:
@@ -349,6 +355,7 @@ def build_api_state(
     """
     api_state = ApiState(objects)
     api_state.order = spec.order
+    api_state.set_aside = spec.set_aside
     api_state.instance_types = instance_types
     if session is not None:
         api_state.configure(session, spec.release)

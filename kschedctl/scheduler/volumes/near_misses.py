@@ -36,10 +36,15 @@ def _static_volumes_by_class(objects: ObjectStore) -> dict[str, list[PersistentV
     by_class: dict[str, list[PersistentVolume]] = {}
     for volume in sorted(objects.all(PersistentVolume).values(), key=lambda pv: (pv.status.phase == "Bound", pv.name)):
         storage_class = objects.find(StorageClass, name := volume_class_name(volume))
-        is_provisioned = _PROVISIONED_BY in volume.metadata.annotations or volume.name.startswith("pvc-")
-        if storage_class.provisioner == NO_PROVISIONER if storage_class else not is_provisioned:
+        if is_static_volume(volume, storage_class):
             by_class.setdefault(name, []).append(volume)
     return by_class
+
+
+def is_static_volume(volume: PersistentVolume, storage_class: StorageClass | None) -> bool:
+    """Return whether no provisioner creates more PVs like this one."""
+    is_provisioned = _PROVISIONED_BY in volume.metadata.annotations or volume.name.startswith("pvc-")
+    return storage_class.provisioner == NO_PROVISIONER if storage_class else not is_provisioned
 
 
 def near_misses(claim: PersistentVolumeClaim, objects: ObjectStore, max_count: int) -> list[NearMiss]:

@@ -25,6 +25,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.beyond_help import spare_disks
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference
 from kschedctl.whatif.changes.changes import Change, Transition
@@ -54,16 +55,23 @@ class GrowingWorkload(Struct, frozen=True):
         scaled_key: The object that has its replica count.
         replicas: That count before the growth.
         bounds: The range of its HorizontalPodAutoscaler or ScaledObject, if it has one.
+        spare_disks: For a store without a provisioner, how many more replicas have a volume.
     """
 
     key: WorkloadKey
     scaled_key: WorkloadKey
     replicas: int
     bounds: ReplicaBounds | None
+    spare_disks: int | None = None
 
     def replicas_at(self, percent: float) -> int:
         """Round up, as a HorizontalPodAutoscaler does."""
-        return self.replicas + ceil(round(self.replicas * percent / 100, 6))  # 10% of 30 must not be 3.0000001
+        added = ceil(round(self.replicas * percent / 100, 6))  # 10% of 30 must not be 3.0000001
+        return self.replicas + (added if self.spare_disks is None else min(added, self.spare_disks))
+
+    def lacks_disks(self, percent: float) -> bool:
+        """Return whether it grows by less than the percentage, for lack of volumes."""
+        return self.replicas_at(percent) < replace(self, spare_disks=None).replicas_at(percent)
 
     def exceeds_bounds(self, percent: float) -> bool:
         """Return whether it needs more replicas than its autoscaler allows."""
@@ -161,7 +169,30 @@ def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingW
     A single replica is often single by design, a store with one replica per node has a fixed size, and system
     components follow the size of the cluster. They grow only if they have an autoscaler or are named. Placeholders
     grow only if they are named. DaemonSets, Jobs and workloads without replicas never do.
+
+    Growth that more nodes cannot help is left out too, unless the selection is about nothing else.
     """
+    return [workload for workload in _within_help(api_state, selection) if workload.spare_disks != 0]
+
+
+def stores_without_disks(api_state: ApiState, percent: float, selection: str = "") -> list[WorkloadKey]:
+    """Return the stores that would grow by a percentage if they had the volumes. Pass the state before the growth."""
+    return [workload.key for workload in _within_help(api_state, selection) if workload.lacks_disks(percent)]
+
+
+def _within_help(api_state: ApiState, selection: str) -> list[GrowingWorkload]:
+    def is_set_aside(workload: GrowingWorkload) -> bool:
+        pods = api_state.descendant_pods(workload.key) if api_state.set_aside else []
+        return bool(pods) and all(pod.full_name in api_state.set_aside for pod in pods)
+
+    selected = _following_load(api_state, selection)
+    owners = (api_state.ownership.workload(workload.scaled_key) for workload in selected)
+    disks = spare_disks((owner for owner in owners if isinstance(owner, StatefulSet)), api_state)
+    rest = [replace(own, spare_disks=disks.get(own.scaled_key)) for own in selected if not is_set_aside(own)]
+    return selected if selection and all(workload.scaled_key in disks for workload in rest) else rest
+
+
+def _following_load(api_state: ApiState, selection: str) -> list[GrowingWorkload]:
     is_named = _is_reference(selection)
     is_selected = _selects(selection)
     all_bounds = replica_bounds_by_workload(api_state)

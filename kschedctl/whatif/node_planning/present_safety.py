@@ -26,7 +26,7 @@ def present_tolerance(losses: PresentLosses) -> FailureTolerance:
     """Return the requirement that no node loss does more harm than today."""
     tolerance = FailureTolerance(nodes=1, mode=losses.mode, accepts_placeholders=True)
     failures = (
-        replace(failure, pending=tolerance.unaccepted(failure, failure.pending))
+        replace(failure, pending=tolerance.unaccepted(failure, failure.pending, losses.today.api_state))
         for failure in losses.failures(FailureUnit.NODES)
     )
     accepted = {(FailureUnit.NODES, key): count for key, count in most_lost_pods(failures).items()}
@@ -72,11 +72,7 @@ def accepting_zonal_volumes(
     accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
     for failure in replace(tolerance, nodes=0).fatal_failures(today):
         tied = (
-            task
-            for task in failure.pending
-            if task.workload not in new_pods
-            and any(volume.persistent_volume_claim for volume in task.pod.spec.volumes)
-            and set(own_nodes(task.pod, today.api_state.nodes, today.api_state.find).names) <= set(failure.nodes)
+            task for task in failure.pending if task.workload not in new_pods and failure.pins(task, today.api_state)
         )
         for workload, pods in group_pairs((task.workload, task) for task in tied).items():
             key = (FailureUnit.ZONES, workload)

@@ -23,7 +23,9 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, describe_failure, describe_unscheduled, slack_of, tightest
@@ -62,6 +64,10 @@ class FatalFailure(Struct, frozen=True):
         """The failed zones, if it is a zone failure."""
         return () if self.failed == self.nodes else self.failed
 
+    def pins(self, pod: TrackedPod, store: Store) -> bool:
+        """Return whether a pod is pinned to what has failed."""
+        return is_pinned_to_lost(pod, self.nodes, store, self.zones)
+
     def disruption(self, fail_mode: FailMode) -> Disruption:
         """Return the disruption, to try it."""
         return Disruption(
@@ -79,6 +85,7 @@ class FailureTolerance(Struct, frozen=True):
         is_mode_assumed: Whether the user left the mode open.
         accepted: How many pods a workload may lose in one kind of failure, because it already does so today.
         accepts_placeholders: Whether placeholder pods may stay pending, as they are meant to.
+        except_pinned: Whether pods that are pinned to what is lost may stay pending.
     """
 
     nodes: int = 0
@@ -87,6 +94,7 @@ class FailureTolerance(Struct, frozen=True):
     is_mode_assumed: bool = False
     accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
     accepts_placeholders: bool = False
+    except_pinned: bool = False
 
     @property
     def is_required(self) -> bool:
@@ -116,9 +124,11 @@ class FailureTolerance(Struct, frozen=True):
                     has_fatal_failure = True
                     yield failure
 
-    def unaccepted(self, failure: FatalFailure, pods: tuple[TrackedPod, ...]) -> tuple[TrackedPod, ...]:
+    def unaccepted(self, failure: FatalFailure, pods: tuple[TrackedPod, ...], store: Store) -> tuple[TrackedPod, ...]:
         """Return those unscheduled pods of a failure whose workloads lose more than is `accepted`."""
         unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
+        if self.except_pinned:
+            pods = tuple(pod for pod in pods if not failure.pins(pod, store))
         if self.accepts_placeholders:
             pods = tuple(pod for pod in pods if not (pod.record and is_placeholder(pod.record.pod.spec)))
         lost = {key: pod_count(own) for key, own in group_pairs((pod.workload, pod) for pod in pods).items()}
@@ -126,7 +136,9 @@ class FailureTolerance(Struct, frozen=True):
 
     def fatal_again(self, failure: FatalFailure, simulator: Simulator) -> FatalFailure | None:
         """Repeat a failure that was found in another state of the cluster. Return it if it is fatal here too."""
-        pending = self.unaccepted(failure, failure.disruption(self.mode).unscheduled_pods(simulator))
+        pending = self.unaccepted(
+            failure, failure.disruption(self.mode).unscheduled_pods(simulator), simulator.api_state
+        )
         return replace(failure, pending=pending) if pending else None
 
     def explain_failure(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
@@ -134,7 +146,7 @@ class FailureTolerance(Struct, frozen=True):
         if failure.skip_reason or simulator.reporting.inspect is None:
             return failure
         pending_pods = failure.disruption(self.mode).unscheduled_pods(simulator, simulator.reporting.inspect)
-        return replace(failure, pending=pending_pods or failure.pending)
+        return replace(failure, pending=self.unaccepted(failure, pending_pods, simulator.api_state) or failure.pending)
 
     def tight_trials(self, survived: Iterable[FatalFailure]) -> tuple[Question, ...]:
         """Return the failures that were survived most narrowly, to repeat in other orders."""
@@ -152,9 +164,9 @@ class FailureTolerance(Struct, frozen=True):
 
     def _problem_after(self, failure: FatalFailure, result: SimulationResult) -> str:
         """Describe what a repeat of a failure does beyond what is `accepted`."""
-        if not (self.accepted and result.unscheduled):
+        if not ((self.accepted or self.except_pinned) and result.unscheduled):
             return describe_failure(result)
-        pods = self.unaccepted(failure, tuple(result.unscheduled))
+        pods = self.unaccepted(failure, tuple(result.unscheduled), result.api_state)
         return describe_unscheduled(pods) if pods else ""
 
     def fatal_only_if_unreachable(
@@ -193,10 +205,12 @@ class FailureTolerance(Struct, frozen=True):
                     fork.reporting = ReportingOptions(simulator.reporting.inspect)
                     pending = pending_first(failure.disruption(FailMode.UNREACHABLE).simulate(fork).unscheduled)
                     pending = tuple(pod for pod in pending if workloads is None or pod.workload in workloads)
-                    pending = self.unaccepted(failure, pending)
+                    pending = self.unaccepted(failure, pending, fork.api_state)
                     fork.explain(pending[:1] if workloads is None else pending)
                 if pending and not is_survived:
-                    in_both = self.unaccepted(failure, failure.disruption(FailMode.GONE).unscheduled_pods(simulator))
+                    in_both = self.unaccepted(
+                        failure, failure.disruption(FailMode.GONE).unscheduled_pods(simulator), simulator.api_state
+                    )
                     if in_both and workloads is None:
                         return None  # the answer is no in any case
                     pending = tuple(pod for pod in pending if all(pod.workload != other.workload for other in in_both))
@@ -244,7 +258,7 @@ class FailureTolerance(Struct, frozen=True):
         failure_results = parallel_map(_simulate_failure, shared_args, failures, workers)
         worker_failures = []
         for done_count, trial in enumerate(failure_results):
-            failure = replace(trial, pending=self.unaccepted(trial, trial.pending))
+            failure = replace(trial, pending=self.unaccepted(trial, trial.pending, simulator.api_state))
             simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)
             if done_count % _PROGRESS_INTERVAL == 0:
                 observer.progress("failures", done_count, combination_count)

@@ -1,0 +1,148 @@
+"""What more nodes cannot help. Answers about capacity set it aside, name it, and hold for the rest.
+
+That is a pending pod that no new node takes, a pod that is pinned to what is lost, and the growth of a store beyond
+its disks. Nothing is removed from the cluster: such pods keep their requests and their nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.autoscaling.results import NoScaleUpCode
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.selectors import NodeTerm, Requirement, lenient_node_terms, required_node_affinity
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.volumes.claims import volume_capacity, volume_class_name
+from kschedctl.scheduler.volumes.near_misses import is_static_volume, unfit_fields
+from kschedctl.simulation.store import Store
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.whatif.own_nodes import node_demands, volume_affinities
+from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.stateful_set import desired_ordinals
+from kschedctl.workloads.workload import WorkloadKey, workload_key
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.simulator import Simulator
+
+
+def pending_beyond_help(settled: Simulator, new_nodes: Sequence[Callable[[ApiState], None]]) -> frozenset[str]:
+    """Name the pods that were already pending, and stay so however often each of `new_nodes` adds its node."""
+    api_state = settled.api_state
+    names = {pod.name for pod in settled.tasks if _is_left_pending(pod) and pod.workload not in api_state.deployed}
+    if not (names and new_nodes):
+        return frozenset()
+    with settled.fork() as fork:
+        waiting = list(fork.tasks)
+        count = 1
+        while names:
+            for add_node in [*new_nodes] * count:
+                add_node(fork.api_state)
+            fork.settle()
+            if not any(pod.placed for pod in waiting):  # so the last nodes were empty, and still of no use
+                break
+            names -= {pod.name for pod in waiting if pod.placed}
+            waiting = [pod for pod in waiting if not pod.placed]
+            count *= 2
+    return frozenset(names)
+
+
+def _is_left_pending(pod: TrackedPod) -> bool:
+    """Leave out what a few more nodes prove nothing about: gangs, other schedulers and pools at their limit."""
+    is_at_limit = any(reason.code is NoScaleUpCode.LIMIT for reason in pod.no_scale_up_reasons)
+    is_judged = pod.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED) and not pod.pod.spec.pod_group
+    return pod.was_pending and not pod.placed and is_judged and not is_at_limit
+
+
+def is_pinned(pod: Pod, node: str, store: Store, zones: Collection[str] = ()) -> bool:
+    """Return whether a pod that ran on a `node` can run only there, or has a volume that is only in some `zones`.
+
+    A label or a device that just one node has today pins nothing, because a new node can have it too.
+    """
+
+    def names_host(rule: Requirement) -> bool:
+        return rule.key in (HOSTNAME, "metadata.name") and len(set(rule.values)) == 1
+
+    def names_place(rule: Requirement) -> bool:  # each storage driver has its own label keys
+        return names_host(rule) or set(rule.values) <= (set(zones) if rule.key.endswith("zone") else {node})
+
+    lasting = {source.claim_name for volume in pod.spec.volumes if (source := volume.persistent_volume_claim)}
+    volumes = (terms for claim, terms in volume_affinities(pod, store.find) if claim in lasting)
+    affinity = required_node_affinity(pod.spec)
+    return bool(
+        node_demands(pod, store.find).pinned_node
+        or HOSTNAME in (pod.spec.node_selector or {})
+        or (affinity and _requires(lenient_node_terms(affinity), names_host))
+        or any(_requires(terms, names_place) for terms in volumes)
+    )
+
+
+def _requires(terms: Sequence[NodeTerm], is_narrow: Callable[[Requirement], bool]) -> bool:
+    """Return whether all terms, which are alternatives, have the same narrow requirement."""
+    values_by_term = [
+        {tuple(rule.values) for rule in (*term.expressions, *term.fields) if rule.operator == "In" and is_narrow(rule)}
+        for term in terms
+    ]
+    return bool(terms and set.intersection(*values_by_term))
+
+
+def is_pinned_to_lost(pod: TrackedPod, nodes: Collection[str], store: Store, zones: Collection[str] = ()) -> bool:
+    """Return whether a replacement can run only on lost nodes. A pinned pod that is preempted lacks capacity."""
+    is_displaced = pod.origin is PodOrigin.DISPLACED and pod.running_on in nodes
+    return is_displaced and is_pinned(pod.pod, pod.running_on, store, zones)
+
+
+def pinned_workloads(store: Store, *, to_zones: bool = False) -> set[WorkloadKey]:
+    """Return the workloads that have a pod which is pinned to its node, or with `to_zones`, also to its zone."""
+    workloads = set()
+    for node in store.nodes:
+        zones = [zone_from_labels(node.metadata.labels)] if to_zones else []
+        pods = (pod for pod in store.pods_on([node.name]) if is_recreated(pod))
+        workloads |= {store.workload_of(pod) for pod in pods if is_pinned(pod, node.name, store, zones)}
+    return workloads
+
+
+def spare_disks(stateful_sets: Iterable[StatefulSet], store: Store) -> dict[WorkloadKey, int]:
+    """Count the further replicas that have volumes, for each StatefulSet whose volumes no provisioner creates.
+
+    StatefulSets that can use the same PVs take turns.
+    """
+    volumes = sorted(store.all(PersistentVolume), key=lambda volume: volume_capacity(volume).nano)
+    free = [volume for volume in volumes if volume.spec.claim_ref is None and volume.status.phase != "Bound"]
+    reserved = {(claim.namespace, claim.name) for volume in volumes if (claim := volume.spec.claim_ref)}
+    turns = [(owner, templates) for owner in stateful_sets if (templates := list(_static_templates(owner, store)))]
+    counts = {workload_key(owner): 0 for owner, _ in turns}
+    while turns:
+        owner, templates = turns.pop(0)
+        suffix = f"{owner.name}-{desired_ordinals(owner).stop + counts[workload_key(owner)]}"
+        if all(
+            (owner.namespace, f"{template.name}-{suffix}") in reserved or _take_volume(free, template, class_name)
+            for template, class_name in templates
+        ):
+            counts[workload_key(owner)] += 1
+            turns.append((owner, templates))
+    return counts
+
+
+def _static_templates(owner: StatefulSet, store: Store) -> Iterator[tuple[PersistentVolumeClaim, str]]:
+    """Yield the PVC templates that need an existing PV, each with the StorageClass of the first replica's."""
+    for template in owner.spec.volume_claim_templates:
+        name = f"{template.name}-{owner.name}-{desired_ordinals(owner).start}"
+        claim = store.find(PersistentVolumeClaim, name, owner.namespace)
+        if claim and (volume := store.find(PersistentVolume, claim.spec.volume_name)):
+            class_name = template.spec.storage_class_name or volume_class_name(volume)
+            if is_static_volume(volume, store.find(StorageClass, class_name)):
+                yield template, class_name
+
+
+def _take_volume(free: list[PersistentVolume], claim: PersistentVolumeClaim, class_name: str) -> bool:
+    for index, volume in enumerate(free):
+        if volume_class_name(volume) == class_name and not any(unfit_fields(volume, claim)):
+            del free[index]
+            return True
+    return False
