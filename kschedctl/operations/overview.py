@@ -11,7 +11,6 @@ The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model t
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
 from functools import partial
 from typing import BinaryIO, Final
 
@@ -42,7 +41,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
-from kschedctl.whatif.growth.pools import MeasuredPool, pools_of
+from kschedctl.whatif.growth.pools import grown_share, pools_of
 from kschedctl.whatif.growth.search import GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.orders import Question
@@ -126,7 +125,7 @@ def _overview(
         changes=list(prepared.change_texts),
         namespace=question.growing_namespace,
         growing_workloads=len(search.workloads),
-        growing_share=_cpu_share(pools, growing),
+        growing_share=grown_share(pools, growing),
         growth=growth_report(growth) if growth else None,
         pools=[
             pool_report(simulator.session.cluster, pool, by_pool.get(pool.name), losses[pool.name], growing)
@@ -151,11 +150,6 @@ def _overview(
 
 def _is_unready(node: Node) -> bool:
     return any(condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions)
-
-
-def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> float:
-    requests = [(key, amounts["cpu"]) for pool in pools for key, amounts in pool.load.items()]
-    return round(sum(cpu for key, cpu in requests if key in keys) / max(sum(cpu for _, cpu in requests), 1), 4)
 
 
 def _diagnose(cluster: Cluster, result: SimulationResult, key: WorkloadKey) -> BlockedWorkload:

@@ -121,6 +121,23 @@ class Grow(Change):
         """See `Change.waits_for`."""
         return True
 
+    def selection(self, api_state: ApiState) -> str:
+        """Return `workloads` without ambiguity. A bare word is a label key if a growing workload has it."""
+        is_namespace = self.workloads and api_state.pod_names_in(self.workloads)
+        if is_namespace and not growing_workloads(api_state, self.workloads):
+            return f"namespace/{self.workloads}"
+        return self.workloads
+
+    def scope(self, api_state: ApiState) -> set[WorkloadKey]:
+        """Return the selected workloads, whether or not their replicas grow."""
+        selection = self.selection(api_state)
+        is_selected = _selects(selection)
+        return {
+            *(workload.key for workload in growing_workloads(api_state, selection)),
+            *(workload_key(owner) for owner in _replicated_workloads(api_state) if is_selected(owner.metadata)),
+            *(api_state.workload_of(pod) for pod in api_state.pods if is_selected(pod.metadata)),
+        }
+
     def targets(self, api_state: ApiState) -> list[GrowingWorkload]:
         """Return the workloads to scale, and record those that should grow but cannot be simulated.
 
@@ -129,12 +146,8 @@ class Grow(Change):
         """
         if not 0 <= self.percent <= MAX_GROWTH:
             raise UsageError(f"cannot {self}: the percentage must be from 0% to {MAX_GROWTH}%")
-        is_namespace = self.workloads and api_state.pod_names_in(self.workloads)
-        selection = self.workloads
+        selection = self.selection(api_state)
         targets = growing_workloads(api_state, selection)
-        if is_namespace and not targets:  # a bare word is a label key if any workload has it
-            selection = f"namespace/{selection}"
-            targets = growing_workloads(api_state, selection)
         if not targets and self.workloads:
             hint = _selection_hint(
                 api_state, self.workloads, _namespace_in(self.workloads) or _namespace_in(selection)
@@ -210,7 +223,7 @@ def _following_load(api_state: ApiState, selection: str) -> list[GrowingWorkload
         if bounds:
             follows_load = bounds.minimum < bounds.maximum and bounds.scales_out and not bounds.paused
         else:
-            is_fixed = is_system_component(workload.namespace, template.spec) or _is_fixed_store(workload)
+            is_fixed = is_system_component(workload.namespace, template.spec) or is_fixed_store(workload)
             follows_load = replicas > 1 and not is_fixed
         follows_load = follows_load and not _runs_placeholders(workload, api_state)
         is_match = is_selected(workload.metadata) or is_selected(
@@ -222,7 +235,7 @@ def _following_load(api_state: ApiState, selection: str) -> list[GrowingWorkload
     return sorted(growing, key=lambda workload: workload.scaled_key)
 
 
-def _is_fixed_store(workload: ReplicatedWorkload) -> bool:
+def is_fixed_store(workload: ReplicatedWorkload) -> bool:
     """Return whether a workload is a StatefulSet of which no two replicas can share a node."""
     if not isinstance(workload, StatefulSet):
         return False

@@ -28,6 +28,10 @@ from kschedctl.workloads.workload import WorkloadKey
 
 ATTACHMENTS: Final = "attachments:"
 """With the name of a CSI driver, the resource that stands for its attach limit."""
+PER_NODE_KINDS: Final = ("DaemonSet", "Node")
+"""DaemonSet pods and static pods grow with the nodes, and not with the load."""
+HIGH_SHARE: Final = 0.9
+"""A node or pool counts as full if this much of a resource is requested."""
 MIN_GROWING_SHARE: Final = 0.5
 """If the workloads that grow have less of a pool's requests, their growth says little about the pool."""
 
@@ -80,6 +84,20 @@ def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
         nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
         pools.append(MeasuredPool(name, nodes, workloads, pool_usage(cluster, nodes), frozenset(placeholders)))
     return pools
+
+
+def grown_share(
+    pools: Sequence[MeasuredPool], grown: Container[WorkloadKey], scope: Container[WorkloadKey] | None = None
+) -> float:
+    """Return the fraction that some workloads have of the cpu requests of a `scope`, by default of all workloads."""
+    cpu = [(key, own["cpu"]) for pool in pools for key, own in pool.load.items() if scope is None or key in scope]
+    return round(sum(amount for key, amount in cpu if key in grown) / max(sum(amount for _, amount in cpu), 1), 4)
+
+
+def share_text(share: float) -> str:
+    """Word the result of `grown_share`."""
+    amount = "less than 1%" if 0 < share < 0.01 else f"{'only ' * (share < MIN_GROWING_SHARE)}{share:.0%}"
+    return f"{amount} of the requested cpu"
 
 
 def pods_on(cluster: ClusterState, nodes: Collection[str]) -> Iterator[PodRecord]:
