@@ -35,6 +35,7 @@ _REPEATED_FLAGS: Final = frozenset(
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),
         *("--allow-extenders", "--extender-recording", "--autoscale", "--instance-types", "--node-groups"),
         *("--catalogue", "--survive", "--headroom", "--ignore-pending", "--keep", "--max-cost", "--trials"),
+        "--except-pinned",
     }
 )
 """The options that can change an answer."""

@@ -93,6 +93,13 @@ class SpareCapacityOptions(Struct, frozen=True):
             "With --shrink or --replace-pool, today keeps the present tolerance of a node loss.",
         ),
     ] = None
+    except_pinned: Annotated[
+        bool,
+        typer.Option(
+            "--except-pinned",
+            help="With --survive, leave out pods that cannot leave a lost node or zone, as with a local volume.",
+        ),
+    ] = False
     headroom: Headrooms = None
 
     @property
@@ -169,6 +176,8 @@ def plan(
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
+    if spare.except_pinned and not spare.survive:
+        raise UsageError("--except-pinned requires --survive", hint="Add --survive nodes=1.")
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
 
     change_args = changes.ordered_values(option_order(context))
@@ -191,6 +200,7 @@ def plan(
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
             "survive_as_today": spare.survives_as_today,
+            "except_pinned": spare.except_pinned,
             "allows_estimates": report.output in (*_FOR_READERS, Format.NAME),
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
@@ -239,6 +249,7 @@ class _SharedRequestArgs(SimulationFields):
     survive_nodes: int
     survive_zones: int
     survive_as_today: bool
+    except_pinned: bool
     allows_estimates: bool
     fail_mode: FailMode
     is_fail_mode_assumed: bool

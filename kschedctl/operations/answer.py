@@ -23,7 +23,6 @@ from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.orders import Question
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
     from kschedctl.causes.base import BlockedWorkload
     from kschedctl.operations.questions import Advice, Ask
+    from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 
 ReportT = TypeVar("ReportT", bound=DiagnosedReport)
 
@@ -236,20 +236,24 @@ def diagnosed_simulation(prepared: PreparedSimulation, spec: SimulationSpec) -> 
 
 
 def planned_question(
-    prepared: PreparedSimulation, planned: SimulationResult, failed: Sequence[str], fail_mode: FailMode
+    prepared: PreparedSimulation, planned: SimulationResult, failed: Sequence[str], survival: FailureTolerance
 ) -> SimulatedQuestion:
     """Describe the inspected simulation of a plan. `failed` are the nodes or zones whose loss it does not survive."""
     from kschedctl.whatif.risks.disruption import Disruption
+    from kschedctl.whatif.risks.failure_tolerance import FatalFailure
 
     def find_blocked() -> Iterable[BlockedWorkload]:
         from kschedctl.operations import blocked
 
         found = list(blocked.blocked_in(planned))
         if failed:
-            found += blocked.blocked_by_loss(prepared.cluster, planned, failed, fail_mode)
+            lost = blocked.blocked_by_loss(prepared.cluster, planned, failed, survival.mode)
+            failure = FatalFailure(tuple(failed), (), nodes=tuple(losses[0].nodes(planned.simulator)))
+            counted = {pod.workload for pod in (survival.fatal_again(failure, planned.simulator) or failure).pending}
+            found += [entry for entry in lost if entry.workload in counted] or lost
         return blocked.as_unschedulable(found)
 
-    losses = [Disruption.loss_of(failed, planned.api_state, fail_mode)] if failed else []
+    losses = [Disruption.loss_of(failed, planned.api_state, survival.mode)] if failed else []
     return SimulatedQuestion(
         spec=planned.spec,
         result=planned,

@@ -32,6 +32,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.plan_scope import setting_aside, with_scope
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.scale_down_fixes import with_scale_down_fixes
 from kschedctl.reports.consolidation.build import consolidation_report, filter_reasons_by_node
@@ -89,6 +90,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         survive_as_today: Require that no node loss does more harm than today.
         allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer. Report neither if
             the documents show a safe plan instead.
+        except_pinned: Let pods that are pinned to a lost node or zone stay pending.
     """
 
     catalogue: str | None = None
@@ -101,6 +103,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     is_fail_mode_assumed: bool = False
     survive_as_today: bool = False
     allows_estimates: bool = False
+    except_pinned: bool = False
 
 
 def consolidate(
@@ -180,7 +183,9 @@ class _ShrinkPlanner:
         self._has_prices = catalog is not None and catalog.priced
         if question.headroom:
             check_resources(question.headroom, prepared.changed.nodes)
-        self.requirements = _requirements(prepared.cluster, question, prepared.plan(), catalog)
+        self.requirements = _requirements(
+            prepared.cluster, question, setting_aside(prepared, prepared.plan()), catalog
+        )
         if self.requirements.survival.is_required:
             spec = self.requirements.spec_with_headroom
             spec = replace(spec, changes=[change for change in spec.changes if not isinstance(change, RightSize)])
@@ -269,10 +274,10 @@ class _ShrinkPlanner:
             safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
         )
         simulated = replace(
-            _before_removals(prepared, result, question.fail_mode),
+            _before_removals(prepared, result, asked),
             ask_again=self._ask_again,
         )
-        return answer(prepared, simulated, lambda _: report)
+        return answer(prepared, simulated, lambda _: with_scope(report, result.simulation, asked))
 
     def _ask_again(self, changed: PreparedSimulation) -> Consolidation:
         """Plan with a fix. The command ignores autoscalers, also if the fix enables them."""
@@ -295,13 +300,15 @@ class _ShrinkPlanner:
         return with_scale_down_fixes(scale_down_reports(results), self._prepared, session, spec)
 
 
-def _before_removals(prepared: PreparedSimulation, result: ConsolidationResult, mode: FailMode) -> SimulatedQuestion:
+def _before_removals(
+    prepared: PreparedSimulation, result: ConsolidationResult, survival: FailureTolerance
+) -> SimulatedQuestion:
     """Describe the cluster with all its nodes. If that is healthy, no workload is blocked, even if no node can go."""
     spec = replace(result.simulation.spec, ignore_pending=True)
     if not (result.unscheduled_pods or result.failed or result.simulation.stuck_rollouts):
         return SimulatedQuestion(spec=spec, find_blocked=list, final_session=result.simulation.session)
     failed = result.failed.failed if result.failed else ()
-    return planned_question(prepared, diagnosed_simulation(prepared, spec), failed, mode)
+    return planned_question(prepared, diagnosed_simulation(prepared, spec), failed, survival)
 
 
 def _requirements(
@@ -313,7 +320,11 @@ def _requirements(
         () if catalog is None else catalog.shapes,
         question.keep,
         FailureTolerance(
-            question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+            question.survive_nodes,
+            question.survive_zones,
+            question.fail_mode,
+            question.is_fail_mode_assumed,
+            except_pinned=question.except_pinned,
         ),
         question.most_walks,
         [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],

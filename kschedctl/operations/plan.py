@@ -39,6 +39,7 @@ from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.plan_scope import setting_aside, with_scope
 from kschedctl.operations.planned_pools import with_pools
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
@@ -62,6 +63,7 @@ from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequ
 from kschedctl.whatif.orders import Course, Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads.controllers import is_recreated
 
 
 class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -81,6 +83,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
         allows_estimates: Verify only the best node type for a pool, as a safe plan always does.
         prefers_safe_plan: Return what would be the report's `safe_plan`, if there is one. That saves verifying the
             bare minimum.
+        except_pinned: Let pods that are pinned to a lost node or zone stay pending.
     """
 
     catalogue: str = ""
@@ -94,6 +97,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
     survive_as_today: bool = False
     prefers_safe_plan: bool = False
     allows_estimates: bool = False
+    except_pinned: bool = False
 
 
 def plan(
@@ -152,7 +156,12 @@ def _plan(
     catalog, first_results = _node_types(
         prepared, spec, type_file, inspector, observer, for_failures=tolerance.is_required
     )
-    if tolerance.zones:
+    spec = setting_aside(prepared, spec, catalog.shapes, for_failures=tolerance.is_required)
+    if spec.set_aside:  # those pods have no say in the node types either
+        catalog, first_results = _node_types(
+            prepared, spec, type_file, inspector, SILENT, for_failures=tolerance.is_required
+        )
+    if tolerance.zones and not tolerance.except_pinned:
         today = simulate(cluster.session, prepared.scheduling, SimulationSpec()).simulator
         tolerance = accepting_zonal_volumes(tolerance, today, first_results[0])
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
@@ -171,6 +180,7 @@ def _plan(
         wants_all_orders=any(isinstance(change, Grow) for change in question.changes),
         max_cost=question.max_cost,
         accepted_losses=tolerance.accepted,
+        except_pinned=question.except_pinned,
     )
     node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
     if type_file is None and (limited := _types_within_pool_limits(cluster, catalog, node_plan)):
@@ -205,10 +215,11 @@ def _plan(
         if node_plan.meets_requirements:
             report = with_pools(report, prepared, planned, question.fail_mode, observer)
         safety = PlanSafety(already_failing=named_workloads(already_failing(tolerance)))
-        return replace(report, safety=safety, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
+        report = with_scope(replace(report, safety=safety), planned, tolerance)
+        return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
 
     simulated = replace(
-        planned_question(prepared, planned, node_plan.failed, question.fail_mode),
+        planned_question(prepared, planned, node_plan.failed, tolerance),
         order_trials=_remaining_trials(prepared, node_plan, tolerance),
         ask_again=lambda changed: _plan(changed, question, type_file),
         supplies_nodes=True,
@@ -229,7 +240,11 @@ def _types_within_pool_limits(cluster: Cluster, catalog: NodeTypeCatalog, node_p
 
 def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:
     return FailureTolerance(
-        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+        question.survive_nodes,
+        question.survive_zones,
+        question.fail_mode,
+        question.is_fail_mode_assumed,
+        except_pinned=question.except_pinned,
     )
 
 
@@ -264,7 +279,11 @@ def _node_types(
             raise InputError("no node type is left to choose from", place=Place(file=type_file.path))
         return catalog, [result]
     models = [node for node in nodes if node.name not in failing and node.metadata.labels.get(ZONE) not in dead_zones]
-    catalog = lasting_node_types(models, (tracked_pod.pod for tracked_pod in result.tasks))
+    pods = [task.pod for task in result.tasks if task.name not in spec.set_aside]
+    if for_failures:  # any running pod may then need a new node
+        running = filter(is_recreated, result.api_state.pods_on(node.name for node in nodes))
+        pods += {result.api_state.workload_of(pod): pod for pod in running}.values()
+    catalog = lasting_node_types(models, pods)
     if not catalog.shapes:
         problem = "every node group that could grow is in backoff" if failing else "the cluster has no node to copy"
         raise UsageError(problem, hint="Pass node types with --catalogue FILE.")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import ceil
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,16 +20,13 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
-from kschedctl.whatif.changes.growth import Grow, growing_workloads
+from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.growth.pools import MeasuredPool, node_pool_limits, pools_of
+from kschedctl.whatif.growth.pools import PER_NODE_KINDS, MeasuredPool, grown_share, node_pool_limits, pools_of
 from kschedctl.whatif.growth.room import measure_room
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
-
-_PER_NODE_KINDS: Final = ("DaemonSet", "Node")
-"""DaemonSet pods and static pods grow with the nodes, and not with the load."""
 
 
 def with_pools(
@@ -59,7 +55,7 @@ def with_pools(
                 )
             )
     if growth and not (growth.workloads or changes[1:] or prepared.release.objects):
-        report = replace(report, growth=_coverage(prepared, today, growth.percent))
+        report = replace(report, growth=_coverage(prepared, today, planned.api_state.grown, growth.percent))
     cluster = prepared.cluster
     if growth and report.nodes and cluster.session.has_autoscaler and not cluster.autoscales:
         hint = "to see what the autoscaler would add by itself, use --autoscale"
@@ -83,8 +79,9 @@ def _size_limits(api_state: ApiState, before: MeasuredPool, after: MeasuredPool)
             yield SizeLimit(zone=zone, maximum=maximum, nodes=counts[zone])
 
 
-def _coverage(prepared: PreparedSimulation, today: Sequence[MeasuredPool], percent: float) -> GrowthCoverage:
-    growing = {workload.key for workload in growing_workloads(prepared.changed)}
+def _coverage(
+    prepared: PreparedSimulation, today: Sequence[MeasuredPool], growing: frozenset[WorkloadKey], percent: float
+) -> GrowthCoverage:
     cpu: Counter[WorkloadKey] = Counter()
     for pool in today:
         cpu.update({key: requests["cpu"] for key, requests in pool.load.items()})
@@ -93,8 +90,8 @@ def _coverage(prepared: PreparedSimulation, today: Sequence[MeasuredPool], perce
     return GrowthCoverage(
         percent=percent,
         workloads=len(growing),
-        share=round(sum(cpu[key] for key in growing) / max(cpu.total(), 1), 4),
-        fixed=[named(key) for key in largest_first if key not in growing and key.kind not in _PER_NODE_KINDS],
+        share=grown_share(today, growing),
+        fixed=[named(key) for key in largest_first if key not in growing and key.kind not in PER_NODE_KINDS],
         if_all_grow=list(filter(None, scaled)),
     )
 
@@ -106,7 +103,7 @@ def _scaled_pool(cluster: ClusterState, pool: MeasuredPool, percent: float) -> P
         return None
     factor = 1 + percent / 100
     reserved = sum((pool.workloads[key] for key in pool.placeholders), Counter[str]())
-    overhead = sum((requests for key, requests in pool.load.items() if key.kind in _PER_NODE_KINDS), Counter[str]())
+    overhead = sum((requests for key, requests in pool.load.items() if key.kind in PER_NODE_KINDS), Counter[str]())
     wanted = {
         name: round(factor * (usage.requested - reserved[name] - overhead[name])) for name, usage in pool.usage.items()
     }

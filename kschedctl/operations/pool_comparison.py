@@ -78,8 +78,8 @@ def _size_by_requests(result: TypeResult, search: ReplacementSearch) -> SizeByRe
 
 def _move_obstacle(problem: PoolProblem, options: PoolOptions) -> MoveObstacle | None:
     """Return the obstacle if a drain is refused, or if all pods that a move leaves pending are tied to their nodes."""
-    if problem.blocks_drain:
-        return MoveObstacle(kind="drain", workloads=[], reason=problem.text)
+    if problem.drain_finding:
+        return MoveObstacle(kind="drain", workloads=[], reason=problem.text, finding=problem.drain_finding)
     if problem.failed or not problem.pods:
         return None
     today = options.before.api_state
@@ -114,7 +114,7 @@ def _limit_name(problem: PoolProblem, failure_name: str) -> str:
     if not problem.pods:
         return problem.text
     pod = next((pod for pod in problem.pods if pod.event_reasons), problem.pods[0])
-    limits = limit_names(pod)
+    limits = limit_names(pod, problem.scarce)
     if problem.failed:
         limit = limits[-1].removeprefix("topology ") if limits else "room"
         return f"{failure_name}: {limit} for {pod.workload.name}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
+from functools import cached_property
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,6 +29,7 @@ from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import answer, planned_question
 from kschedctl.operations.inspectors import inspector
+from kschedctl.operations.plan_scope import setting_aside, with_scope
 from kschedctl.operations.pool_comparison import compared_option
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import bought_nodes, plan_report
@@ -49,6 +51,7 @@ from kschedctl.whatif.node_planning.pool_options import PoolOptions
 from kschedctl.whatif.node_planning.present_safety import (
     accepting_present_losses,
     already_failing,
+    failing_elsewhere,
     present_tolerance,
     protects_pods,
 )
@@ -62,6 +65,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.new_risks import PresentLosses, gathered_on_one_node
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
@@ -110,6 +114,7 @@ class _PoolPlanner:
         names = {name for name, _ in pool_rows(session.cluster)}
         changes = merge_replacements([_with_whole_name(change, names) for change in prepared.plan().changes])
         spec = prepared.plan(changes=[*changes, ReserveHeadroom(requirements.headroom)], ignore_pending=True)
+        spec = setting_aside(prepared, spec)
         self._prepared = prepared
         self._requirements = requirements
         self._observer = observer
@@ -121,6 +126,10 @@ class _PoolPlanner:
         self._present_losses = PresentLosses(self._options.before, requirements.survival.mode)
         today = self._options.before.api_state
         self._changed_nodes = [node.name for pool in pools for node in pool_members(today, pool)]
+
+    @cached_property
+    def _failing_pools(self) -> dict[str, set[WorkloadKey]]:
+        return failing_elsewhere(self._present_losses, self._changed_nodes)
 
     def asked_tolerance(self) -> FailureTolerance:
         """Return the failures that the user wants survived, without what already fails in other pools."""
@@ -141,6 +150,8 @@ class _PoolPlanner:
         self, survival: FailureTolerance, *, is_safe_plan: bool = False
     ) -> tuple[ReplacementSearch, list[TypeResult]]:
         """Return a finished search and its results, the best first."""
+        if survival.nodes:
+            survival = replace(survival, elsewhere=frozenset().union(*self._failing_pools.values()))
         search = ReplacementSearch(self._options, survival, self._requirements.max_cost, keeps_today=is_safe_plan)
         verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
         results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)
@@ -176,7 +187,7 @@ class _PoolPlanner:
         spec = check.replacement.spec
         planned = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
         simulated = replace(
-            planned_question(prepared, planned, check.problem.failed if check.problem else (), search.survival.mode),
+            planned_question(prepared, planned, check.problem.failed if check.problem else (), search.survival),
             ask_again=lambda changed: plan_replacement(changed, self._requirements, SILENT),
             supplies_nodes=self._is_searched,
         )
@@ -188,7 +199,7 @@ class _PoolPlanner:
         requirements = self._requirements
         best = results[0]
         # A plan that only keeps today's safety does not answer for what a failure does today in other respects.
-        asked = replace(requirements.survival, accepted=search.survival.accepted)
+        asked = replace(requirements.survival, accepted=search.survival.accepted, elsewhere=search.survival.elsewhere)
         report = _report(self._prepared, planned, check, asked, requirements.headroom)
         move = next(move for move in planned.api_state.pool_moves if move.pool == best.change.pool)
         options = [compared_option(result, search) for result in results]
@@ -202,7 +213,10 @@ class _PoolPlanner:
         report = replace(
             report,
             replacement=pool,
-            safety=PlanSafety(already_failing=named_workloads(already_failing(search.survival))),
+            safety=PlanSafety(
+                already_failing=named_workloads(already_failing(search.survival)),
+                failing_pools=sorted(self._failing_pools) if search.survival.elsewhere else [],
+            ),
             nodes=_added_by_zone(planned, move, best.pool_type.name, price),
             cost=round(price * len(move.added), 6),
             priced=best.cost is not None,
@@ -211,6 +225,7 @@ class _PoolPlanner:
             trials=search.trials,
             all_tried=search.trials < requirements.max_trials or not search.skipped,
         )
+        report = with_scope(report, planned, asked)
         is_usable = report.possible and report.verdict != "no"
         return replace(report, fixes=_fixes(best.change, report, pool, planned) if is_usable else [])
 
@@ -356,7 +371,9 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance, present: 
         return
     after = check.result.simulator
     required = {FailureUnit.NODES: survival.nodes, FailureUnit.ZONES: survival.zones}
-    open_units = [unit for unit, count in required.items() if not count]
+    open_units = [
+        unit for unit, count in required.items() if not count or (unit is FailureUnit.NODES and survival.elsewhere)
+    ]
     losses_by_unit = {unit: present.worsened_in(after, unit) for unit in open_units}
     if exposed := {unit: sorted(losses) for unit, losses in losses_by_unit.items() if losses}:
         units = " or ".join(unit.singular for unit in exposed)

@@ -14,6 +14,7 @@ _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"-
 _COMMANDS_BY_FLAG: Final = {
     "--kubeconfig": (),  # It is among the options for the input, which a comment shows in part.
     "--survive": ("plan",),
+    "--except-pinned": ("plan",),
     "--max-cost": ("plan",),
     "--trials": ("plan",),
     "--headroom": ("plan", "capacity"),

@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.sentences import join_names
 from kschedctl.workloads import WorkloadKey
 
 SAFE_PLAN_DOC: Final = doc(
@@ -14,6 +15,7 @@ SAFE_PLAN_DOC: Final = doc(
     "Null with --survive or a given count, in a large cluster, if nothing survives a node loss today, "
     "or if there is no such plan."
 )
+GROWN_SHARE_DOC: Final = doc("The fraction of today's cpu requests whose workloads grew. Null without --grow.")
 
 
 class BareMinimum(ReportObject, frozen=True, kw_only=True):
@@ -34,6 +36,11 @@ class PlanSafety(ReportObject, frozen=True, kw_only=True):
         list[NamedObject], doc("Workloads that the required failures already leave with pending pods today.")
     ] = []
     minimum: Annotated[BareMinimum | None, doc("With `asToday`, a cheaper plan that is less safe, if any.")] = None
+    pinned: Annotated[list[NamedObject], doc("Workloads with pods that --except-pinned would set aside.")] = []
+    failing_pools: Annotated[
+        list[str],
+        doc("Other pools without a spare node today. Workloads that only they can run do not size the plan."),
+    ] = []
 
 
 def named_workloads(keys: Iterable[WorkloadKey]) -> list[NamedObject]:
@@ -54,7 +61,11 @@ def exposure_text(minimum: BareMinimum) -> str:
 def safety_sentences(safety: PlanSafety) -> Iterator[str]:
     """Say what a plan survives, and what fails with or without it."""
     names = workload_names(safety.already_failing)
-    if safety.as_today and safety.already_failing:
+    if pools := safety.failing_pools:
+        outcome = " as well as today" if safety.as_today else ""
+        others = f"pools {join_names(pools)}, which have" if pools[1:] else f"pool {pools[0]}, which has"
+        yield f"The pods of this pool survive a node loss{outcome}. It is not sized for {others} no spare node today."
+    elif safety.as_today and safety.already_failing:
         yield f"The plan survives a node loss as well as today (already at risk: {names})."
     elif safety.as_today:
         yield "Afterward, all pods still come back from the loss of any one node."

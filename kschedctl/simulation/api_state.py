@@ -157,6 +157,8 @@ class ApiState(Store):
         notes: Remarks for the report.
         documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
         load_factors: By how much `Grow` changes have multiplied the load of autoscaled workloads.
+        grown: The workloads that they have scaled.
+        short_of_disks: The stores that they have scaled less or not at all, for lack of volumes.
         set_aside: The pending pods that no new node helps, as `namespace/name`.
         right_sizings: What each `RightSize` change has patched and skipped.
         dropped_fields: What JSON merge patches removed without naming it.
@@ -193,6 +195,8 @@ class ApiState(Store):
         self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
         self.template_daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None
         self.load_factors: dict[WorkloadKey, float] = {}
+        self.grown: frozenset[WorkloadKey] = frozenset()
+        self.short_of_disks: frozenset[WorkloadKey] = frozenset()
         self.set_aside: frozenset[str] = frozenset()
         self.right_sizings: tuple[RightSizing, ...] = ()
         self.loaded = self.snapshot()

@@ -7,11 +7,17 @@ its disks. Nothing is removed from the cluster: such pods keep their requests an
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.results import NoScaleUpCode
 from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NodeTerm, Requirement, lenient_node_terms, required_node_affinity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -19,11 +25,14 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import volume_capacity, volume_class_name
 from kschedctl.scheduler.volumes.near_misses import is_static_volume, unfit_fields
+from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.own_nodes import node_demands, volume_affinities
 from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.stateful_set import desired_ordinals
+from kschedctl.workloads.uneven_labels import required_labels, selected_label_keys, uneven_labels
 from kschedctl.workloads.workload import WorkloadKey, workload_key
 
 if TYPE_CHECKING:
@@ -59,11 +68,8 @@ def _is_left_pending(pod: TrackedPod) -> bool:
     return pod.was_pending and not pod.placed and is_judged and not is_at_limit
 
 
-def is_pinned(pod: Pod, node: str, store: Store, zones: Collection[str] = ()) -> bool:
-    """Return whether a pod that ran on a `node` can run only there, or has a volume that is only in some `zones`.
-
-    A label or a device that just one node has today pins nothing, because a new node can have it too.
-    """
+def is_pinned(pod: Pod, node: str, store: ApiState, zones: Collection[str] = ()) -> bool:
+    """Return whether a pod that ran on a `node` can run only there, or has a volume that is only in some `zones`."""
 
     def names_host(rule: Requirement) -> bool:
         return rule.key in (HOSTNAME, "metadata.name") and len(set(rule.values)) == 1
@@ -79,7 +85,25 @@ def is_pinned(pod: Pod, node: str, store: Store, zones: Collection[str] = ()) ->
         or HOSTNAME in (pod.spec.node_selector or {})
         or (affinity and _requires(lenient_node_terms(affinity), names_host))
         or any(_requires(terms, names_place) for terms in volumes)
+        or _selects_marked_node(pod, node, store)
     )
+
+
+def _selects_marked_node(pod: Pod, name: str, store: ApiState) -> bool:
+    """Return whether a pod selects one node by a label that the rest of its pool lacks, and so would a new node.
+
+    The nodes of the input count too, so that a plan cannot pin a pod by removing its other nodes.
+    """
+    node = store.original.find(Node, name) if selected_label_keys(pod.spec) else None
+    if node is None:
+        return False
+    spec = replace(pod.spec, node_name="", topology_spread_constraints=())
+    nodes = store.original.nodes
+    if any(other.name != name and matches_node(spec, other) for other in chain(nodes, store.nodes)):
+        return False
+    pool = pool_or_instance_type(node)
+    peers = [other for other in nodes if pool and pool_or_instance_type(other) == pool]
+    return NODE_POOL not in node.metadata.labels and bool(required_labels(spec, node, uneven_labels(peers)))
 
 
 def _requires(terms: Sequence[NodeTerm], is_narrow: Callable[[Requirement], bool]) -> bool:
@@ -91,20 +115,22 @@ def _requires(terms: Sequence[NodeTerm], is_narrow: Callable[[Requirement], bool
     return bool(terms and set.intersection(*values_by_term))
 
 
-def is_pinned_to_lost(pod: TrackedPod, nodes: Collection[str], store: Store, zones: Collection[str] = ()) -> bool:
+def is_pinned_to_lost(pod: TrackedPod, nodes: Collection[str], store: ApiState, zones: Collection[str] = ()) -> bool:
     """Return whether a replacement can run only on lost nodes. A pinned pod that is preempted lacks capacity."""
     is_displaced = pod.origin is PodOrigin.DISPLACED and pod.running_on in nodes
     return is_displaced and is_pinned(pod.pod, pod.running_on, store, zones)
 
 
-def pinned_workloads(store: Store, *, to_zones: bool = False) -> set[WorkloadKey]:
+def pinned_workloads(store: ApiState, *, to_zones: bool = False) -> set[WorkloadKey]:
     """Return the workloads that have a pod which is pinned to its node, or with `to_zones`, also to its zone."""
-    workloads = set()
-    for node in store.nodes:
-        zones = [zone_from_labels(node.metadata.labels)] if to_zones else []
-        pods = (pod for pod in store.pods_on([node.name]) if is_recreated(pod))
-        workloads |= {store.workload_of(pod) for pod in pods if is_pinned(pod, node.name, store, zones)}
-    return workloads
+    zones = {node.name: [zone_from_labels(node.metadata.labels)] if to_zones else [] for node in store.nodes}
+    pods = filter(is_recreated, store.pods_on(zones))
+    samples = {(store.workload_of(pod), *pvc_names(pod)): pod for pod in pods}.values()
+    return {
+        store.workload_of(pod)
+        for pod in samples
+        if is_pinned(pod, pod.spec.node_name, store, zones[pod.spec.node_name])
+    }
 
 
 def spare_disks(stateful_sets: Iterable[StatefulSet], store: Store) -> dict[WorkloadKey, int]:

@@ -20,7 +20,8 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
-from kschedctl.reports.plan_safety import SAFE_PLAN_DOC, PlanSafety
+from kschedctl.reports.plan_safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
+from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.workloads.right_sizing import RemarkReason
@@ -221,6 +222,8 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
     safe_plan: Annotated[Consolidation | None, SAFE_PLAN_DOC] = None
+    set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
+    grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
 
     def brief(self) -> Consolidation:
         """Return a copy without per-node data."""

@@ -15,12 +15,11 @@ from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import lower_bound_text, optimal_plan_sentence, room_for_saving_sentence
 from kschedctl.reports.next_steps import failure_step
 from kschedctl.reports.node_names import failure_phrase
-from kschedctl.reports.plan.subject import state_in_plan
-from kschedctl.reports.plan.warnings import safe_plan_command
+from kschedctl.reports.plan.subject import state_in_plan, without_step
+from kschedctl.reports.plan.warnings import except_pinned_steps, safe_plan_command, scope_warnings
 from kschedctl.reports.plan_safety import BareMinimum, exposure_text, safety_sentences
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
@@ -46,18 +45,25 @@ def shrink_answer(report: Consolidation) -> Answer:
     entries = report.blocked_workloads
     if report.verdict == "no":
         entries = blocked_of_groups(entries, report.lacking, report.not_created)
+    entries = list(map(without_step, entries)) if except_pinned_steps(report) else entries
     return replace(Answer.of(report, [fix for fix in report.fixes if fix.scope == "question"]), blocked=entries)
 
 
 def shrink_subject(report: Consolidation) -> ScreenSubject:
     """Return the question and the result of a plan that removes nodes."""
+    subject = _subject(report)
+    offers = except_pinned_steps(report)
+    return replace(subject, steps=[*subject.steps, *offers] if report.nodes else offers or subject.steps)
+
+
+def _subject(report: Consolidation) -> ScreenSubject:
     subject = ScreenSubject(
         result=_NO_REMOVAL,
         question="which nodes can be removed",
         failure=_NO_REMOVAL,
         state=lambda entry: f"Even with all nodes, {state_in_plan(report, entry)}",
         # Whoever removes nodes must know that pods are waiting for one.
-        warnings=list(already_pending_warnings(report.cluster)),
+        warnings=list(scope_warnings(report)),
     )
     has_blocker = report.blocker or any(caveat.blocks for caveat in report.cluster.caveats)
     if has_blocker or report.failed or report.lacking or report.not_created:
@@ -118,7 +124,8 @@ def _without_safe_removals(subject: ScreenSubject, report: Consolidation, minimu
         warnings=[*subject.warnings, *losses],
         steps=steps,
         is_qualified=True,
-        minor_doubts=["hpa-load-unknown"],  # more replicas would free no node either
+        # More replicas would free no node either, and keeping all nodes takes no new one.
+        minor_doubts=["hpa-load-unknown", "autoscaler-not-modeled"],
     )
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import isclose
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.units import format_total
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
@@ -27,6 +29,7 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS, ResourceUsage, Utili
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 
+_SAME_SIZE: Final = 0.2
 _LIMITING_MARGIN: Final = 0.02
 """Resources whose utilization is this close to the highest also count as limiting."""
 
@@ -136,8 +139,19 @@ def _added_node_reports(
             report = replace(
                 report, instance_type=nodes[0].metadata.labels.get(INSTANCE_TYPE, ""), like=node_type.like
             )
+            peers = (node for node in after.nodes if node.metadata.labels.get(INSTANCE_TYPE) == report.instance_type)
+            sizes = [usage_by_node[node.name] for node in peers]
+            report = replace(report, size=_distinct_size(node_usages[0], sizes))
         added_node_reports.append(report)
     return added_node_reports
+
+
+def _distinct_size(usage: Mapping[str, ResourceUsage], peers: Sequence[Mapping[str, ResourceUsage]]) -> str:
+    """Word a node's size if its instance type does not tell it."""
+    size = {name: usage[name].allocatable for name in ("cpu", "memory")}
+    if all(isclose(peer[name].allocatable, size[name], rel_tol=_SAME_SIZE) for peer in peers for name in size):
+        return ""
+    return ", ".join(f"{format_total(name, amount)} {name}" for name, amount in size.items())
 
 
 def bought_nodes(

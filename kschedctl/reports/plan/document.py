@@ -24,7 +24,7 @@ from kschedctl.reports.lower_bound import lower_bound_text
 from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
 from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
-from kschedctl.reports.plan.subject import plan_answer, plan_subject
+from kschedctl.reports.plan.subject import failures_text, plan_answer, plan_subject
 from kschedctl.reports.plan_safety import workload_names
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import (
@@ -153,7 +153,10 @@ def _added_nodes_table(report: NodePlan) -> Table:
         unused_text = ", ".join(
             f"{resource} {fraction:.0%}" for resource, fraction in unused if resource not in _RARELY_LIMITING
         )
-        cells: list[str | int] = [added_nodes.count, added_nodes.instance_type or added_nodes.shape]
+        cells: list[str | int] = [
+            added_nodes.count,
+            added_nodes.size or added_nodes.instance_type or added_nodes.shape,
+        ]
         cells += [added_nodes.pool or "<new>"] if has_pools else []
         cells += [added_nodes.zone or added_nodes.node_zone or "<none>"] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
@@ -165,9 +168,8 @@ def _added_nodes_table(report: NodePlan) -> Table:
 
 def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:
     """Yield the failures that a plan survives, followed by `suffix`, and the headroom that it keeps."""
-    failures = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
-    if failures and report.possible:
-        yield "survives", f"the loss of any {' or '.join(failures)} ({FailMode(report.fail_mode).assumption}){suffix}"
+    if report.possible and (failures := failures_text(report)):
+        yield "survives", f"{failures} ({FailMode(report.fail_mode).assumption}){suffix}"
         if workloads := report.safety.already_failing:
             yield "except", f"{workload_names(workloads)}, already at risk today"
     if report.headroom:

@@ -20,8 +20,9 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.overview.model import LIMITS_DOC, ComparedPool, PoolNodeLoss
-from kschedctl.reports.plan_safety import SAFE_PLAN_DOC, PlanSafety
+from kschedctl.reports.plan_safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.quota_increases import QuotaIncrease
+from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
@@ -52,6 +53,7 @@ class BoughtNodes(ReportObject, frozen=True):
     pool: Annotated[str, doc("The existing pool that the nodes join, if any.")] = ""
     instance_type: Annotated[str, doc("Without a catalog, the instance type of the copied node, if it has one.")] = ""
     like: Annotated[str, doc("Without a catalog, the copied node.")] = ""
+    size: Annotated[str, doc("Its cpu and memory, if nodes of that instance type differ in them.")] = ""
 
 
 class SizeLimit(ReportObject, frozen=True, kw_only=True):
@@ -108,6 +110,7 @@ class MoveObstacle(ReportObject, frozen=True, kw_only=True):
         doc("Local volumes, PVCs that the input lacks or in deletion, a selected node, or a refused drain."),
     ]
     workloads: Annotated[list[NamedObject], doc("The workloads that cannot move. Empty for `drain`.")]
+    finding: Annotated[str, doc("For `drain`, the id of the finding that blocks it.")] = ""
     reason: Annotated[str, doc("The obstacle as a clause.")]
 
 
@@ -203,6 +206,8 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     tight_cost: Annotated[float | None, doc("The cost of a cheaper plan that fails in some orders of events.")] = None
     safety: PlanSafety = field(default_factory=PlanSafety)
     safe_plan: Annotated[NodePlan | None, SAFE_PLAN_DOC] = None
+    set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
+    grown_share: Annotated[float | None, GROWN_SHARE_DOC] = None
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -24,7 +24,7 @@ from kschedctl.reports.plan.model import BoughtNodes, GrowthCoverage, NodePlan, 
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
-from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE
+from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
 
 
 def purchase_text(report: NodePlan) -> str:
@@ -34,8 +34,10 @@ def purchase_text(report: NodePlan) -> str:
         by_pool[added.pool] += added.count
     first = report.nodes[0]
     text = plural(by_pool.total(), "node")
-    if len({added.instance_type or added.shape for added in report.nodes}) == 1:
-        if first.like and not first.instance_type:
+    if len({added.size or added.instance_type or added.shape for added in report.nodes}) == 1:
+        if first.size:
+            text += f" like {first.like} ({first.size})"
+        elif first.like and not first.instance_type:
             text += f" like {first.like}"
         else:
             text = plural(by_pool.total(), f"{first.instance_type or first.shape} node")
@@ -82,15 +84,15 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
     growth = report.growth
     if growth is None:
         return
-    share = f"{growth.share:.0%}" if growth.share >= 0.01 else "under 1%"
-    grown = f"{plural(growth.workloads, 'workload')} with {share} of the requested cpu"
+    grown = f"{plural(growth.workloads, 'workload')} with {share_text(growth.share)}"
     if estimated_growth(report):
         yield "The growth is estimated from each pool's present mix of pods."
         if growth.workloads:
             yield f"Replicas grow only in {grown}, and those fit today's nodes."
         yield f"To simulate a workload of a fixed size, use --grow NAMESPACE/KIND/NAME={growth.percent:g}%."
-    elif growth.fixed:
-        yield f"Replicas grow in {grown}, but not in {join_names(list(map(short_name, growth.fixed)), 2)}."
+    else:
+        fixed = f", but not in {join_names(list(map(short_name, growth.fixed)), 2)}" if growth.fixed else ""
+        yield f"Replicas grow in {grown}{fixed}."
         if growth.share < MIN_GROWING_SHARE:
             yield f"{estimate_clause(growth)}."
 
@@ -143,7 +145,9 @@ def purchase_table(report: NodePlan) -> Table:
 
     table = TableBuilder(list(grouped(report.nodes, lambda added: (added.pool, added.shape))))
     table.add(Column("add", CellKind.NUMBER), lambda same: sum(added.count for added in same))
-    table.add(Column("node type", CellKind.NAME_CUT), lambda same: same[0].instance_type or same[0].shape)
+    table.add(
+        Column("node type", CellKind.NAME_CUT), lambda same: same[0].size or same[0].instance_type or same[0].shape
+    )
     if any(added.pool for added in report.nodes):
         table.add(Column("pool", CellKind.NAME_CUT), lambda same: same[0].pool or "<new>")
     if report.priced:

@@ -15,7 +15,12 @@ from kschedctl.reports.document import KeyFigure
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.plan.model import MoveObstacle, NodePlan, PoolOption, PoolReplacement
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
-from kschedctl.reports.plan.warnings import preemption_warnings, safe_plan_command
+from kschedctl.reports.plan.warnings import (
+    except_pinned_steps,
+    preemption_warnings,
+    safe_plan_command,
+    scope_warnings,
+)
 from kschedctl.reports.plan_safety import exposure_text, safety_sentences
 from kschedctl.reports.prices import format_price, price_decimals
 from kschedctl.reports.table import CellKind, Column, Row, Table
@@ -62,6 +67,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         question=f"whether pool {pool.pool} fits on {target}",
         failure=failure,
         minor_doubts=VERSION_DOUBTS,
+        is_qualified=bool(report.safety.failing_pools or report.set_aside.pinned),
         allows_for_missing_pods=pool.keeps_capacity,
         state=lambda entry: f"With {target} in pool {pool.pool}, {state_in_plan(report, entry)}",
     )
@@ -75,6 +81,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
                 *preemption_warnings(report.evictions),
                 *_minimum_warnings(report, pool),
                 *_scope_warnings(pool),
+                *scope_warnings(report),
             ],
             steps=[_move_step(report, pool)] if pool.removed else [],
         )
@@ -87,7 +94,7 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
     if best.obstacle and not best.fits:
         return _without_any_move(subject, report, pool, best.obstacle)
     steps = [] if report.fixes_for_question else [_other_types_step(report, pool)]
-    return replace(subject, warnings=warnings, steps=steps)
+    return replace(subject, warnings=[*warnings, *scope_warnings(report)], steps=except_pinned_steps(report) or steps)
 
 
 def _without_any_move(
@@ -159,8 +166,12 @@ def _command_for(node_type: str, report: NodePlan, pool: PoolReplacement) -> str
 
 
 def _obstacle_steps(report: NodePlan, obstacle: MoveObstacle) -> list[NextStep]:
-    if obstacle.kind == "local":
+    if obstacle.kind == "local" or obstacle.finding == "tied-to-deleted-node":
         return [NextStep.untested("To replace or remove those nodes, migrate the data of the local volumes first")]
+    if obstacle.finding == "drain-blocked-by-pdb":
+        return [NextStep.untested("Make that PDB allow an eviction, and then run this again")]
+    if obstacle.finding == "drain-needs-flag":
+        return [NextStep.untested("To move, add the new nodes, cordon the old ones and wait for those pods to end")]
     if obstacle.kind != "not-collected":
         return [NextStep.untested("Resolve that first, and then run this again")]
     return [NextStep.untested("Export the volumes, and run this again with -c volumes.yaml", _EXPORT_VOLUMES)]
@@ -196,6 +207,9 @@ def _minimum_warnings(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
         yield f"The pods in the input alone fit on {nodes}."
     else:
         about = "" if minimum.verified or minimum.nodes == 1 else "about "
+        sizes = (option.by_requests for option in pool.options if option.node_type == minimum.node_type)
+        if any(size and size.minimum > minimum.nodes for size in sizes):
+            nodes += " (below MIN, as pods move to other pools)"
         yield f"The bare minimum is {about}{nodes}, but then {exposure_text(minimum)}."
 
 

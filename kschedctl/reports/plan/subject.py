@@ -12,7 +12,6 @@ from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.header import already_pending_warnings
 from kschedctl.reports.lower_bound import optimal_plan_sentence, room_for_saving_sentence
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.next_steps import failure_step
@@ -27,10 +26,11 @@ from kschedctl.reports.plan.pools import (
     pools_without_spare_node,
     purchase_text,
 )
-from kschedctl.reports.plan.warnings import preemption_warnings
+from kschedctl.reports.plan.warnings import except_pinned_steps, preemption_warnings, scope_warnings
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.sentences import join_names
+from kschedctl.reports.set_aside import SetAside
 from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.stored import blocked_of_groups
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -42,10 +42,15 @@ def plan_answer(report: NodePlan) -> Answer:
     if report.verdict == "no":
         entries = blocked_of_groups(entries, [*report.homeless, *report.pending], report.not_created)
     entries = [
-        replace(entry, cause=replace(entry.cause, next_step="")) if entry.cause.type in SHORTAGES else entry
+        without_step(entry) if entry.cause.type in SHORTAGES or except_pinned_steps(report) else entry
         for entry in entries
     ]
     return replace(Answer.of(report, report.fixes_for_question), blocked=entries)
+
+
+def without_step(entry: Blocked) -> Blocked:
+    """Drop a cause's advice, so that the plan's own comes first."""
+    return replace(entry, cause=replace(entry.cause, next_step=""))
 
 
 def plan_subject(report: NodePlan) -> ScreenSubject:
@@ -63,6 +68,7 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
             *preemption_warnings(report.evictions),
         ],
         is_qualified=bool(report.safety.already_failing)
+        or report.set_aside != SetAside()
         or any(pool_warnings(report))
         or estimated_growth(report) is not None,
         minor_doubts=[*VERSION_DOUBTS, "replicas-not-applied"] if estimated_growth(report) else VERSION_DOUBTS,
@@ -100,14 +106,23 @@ def _result(report: NodePlan) -> str:
         fullness = fullness_after(report.pools, {added.pool for added in report.nodes})
         return f"{action} for {report.growth.percent:g}% growth; {fullness}"
     if not report.nodes:
-        return f"{'No nodes to add by hand' if report.cluster.scale_up else 'No new nodes needed'}: {pods} scheduled"
+        action = "No nodes to add by hand" if report.cluster.scale_up else "No new nodes needed"
+        if failures := not report.pods and failures_text(report):
+            return f"{action} to survive {failures}"
+        return f"{action}: {pods} scheduled"
     if not report.possible:
         return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
     if report.failed_without and not report.pending_without:
-        return (
-            f"Add {purchase_text(report)} to survive the loss of {failure_phrase(report.failed_without, report.rooms)}"
-        )
+        loss = f"the loss of {failure_phrase(report.failed_without, report.rooms)}"
+        return f"Add {purchase_text(report)} to survive {failures_text(report) if report.set_aside.pinned else loss}"
     return f"Add {purchase_text(report)} to schedule {plural(_requested_pod_count(report), 'pod')}"
+
+
+def failures_text(report: NodePlan | Consolidation) -> str:
+    """Word the failures that a plan must survive. Empty if there are none."""
+    failures = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
+    exception = ", except for pinned pods" if report.set_aside.pinned else ""
+    return f"the loss of any {' or '.join(failures)}{exception}" if failures else ""
 
 
 def _requested_pod_count(report: NodePlan) -> int:
@@ -156,13 +171,15 @@ def _warnings(report: NodePlan) -> Iterator[str]:
     offers: list[BoughtNodes | UselessShape] = [*report.nodes, *report.not_bought]
     if offers and any(not group.already_pending for group in report.homeless):
         yield f"The {'catalog only offers' if report.catalogue else 'only node types are'} {_offers_text(offers)}."
-    if report.nodes and report.failed:
+    if report.nodes and except_pinned_steps(report):
+        yield "The nodes below were tried for the other pods."
+    elif report.nodes and report.failed:
         yield "The nodes below were tried, and are not enough."
     elif report.nodes and report.placed < report.pods:
         yield f"The other pods need {_added_nodes_text(report)}."
     elif report.nodes and report.catalogue and not report.priced:
         yield "No prices were given, so the plan has the fewest nodes, and then the smallest."
-    yield from already_pending_warnings(report.cluster)
+    yield from scope_warnings(report)
 
 
 def _steps(report: NodePlan) -> Iterator[NextStep]:
@@ -173,7 +190,9 @@ def _steps(report: NodePlan) -> Iterator[NextStep]:
         return
     if report.max_cost is not None and report.cost > report.max_cost:
         yield cost_limit_step(report.cost)
-    if not report.fixes_for_question:
+    if steps := except_pinned_steps(report):
+        yield from steps
+    elif not report.fixes_for_question:
         if report.failed:
             yield failure_step(report.failed, {node.zone for node in report.rooms}, report.cluster, report.fail_mode)
         elif pending := [group for group in (*report.homeless, *report.pending) if group.reasons]:

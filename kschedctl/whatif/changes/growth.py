@@ -106,7 +106,10 @@ class Grow(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        for workload in self.targets(world):
+        targets = self.targets(world)
+        world.grown |= {workload.key for workload in targets}
+        world.short_of_disks |= set(stores_without_disks(world, self.percent, self.selection(world)))
+        for workload in targets:
             workload.grow(world, self.percent, self.place)
             if workload.bounds is not None:
                 key = scale_target_key(workload.bounds.source)

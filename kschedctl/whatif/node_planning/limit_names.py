@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -25,9 +26,15 @@ def lacking_resources(pod: TrackedPod) -> list[str]:
     return [reason.removeprefix("Insufficient ") for reason in pod.event_reasons if reason.startswith("Insufficient ")]
 
 
-def limit_names(pod: TrackedPod) -> list[str]:
-    """Return what keeps a pod pending: the resources first, and then the rules."""
+def lacks_room(pod: TrackedPod) -> bool:
+    """Return whether some node is too full for a pending pod."""
+    return bool(lacking_resources(pod)) or "pod limit" in limit_names(pod)
+
+
+def limit_names(pod: TrackedPod, scarce: Container[str] = ()) -> list[str]:
+    """Return what keeps a pod pending: the resources first, or only the `scarce` ones, and then the rules."""
+    resources = [name for name in lacking_resources(pod) if name in scarce] or lacking_resources(pod)
     rules = [name for part, name in _LIMIT_BY_REASON.items() if any(part in reason for reason in pod.event_reasons)]
     # Selectors, taints and volumes also rule out the nodes of other pools and zones, so they count only alone.
     own_rules = [name for name in rules if name not in ("volumes", "node selector", "taints")]
-    return [*lacking_resources(pod), *own_rules] or rules[:1]
+    return [*resources, *own_rules] or rules[:1]

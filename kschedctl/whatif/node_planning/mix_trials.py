@@ -68,6 +68,7 @@ class MixSimulator:
             requirements.survive_zones,
             requirements.fail_mode,
             accepted=requirements.accepted_losses,
+            except_pinned=requirements.except_pinned,
         )
 
     def simulate(

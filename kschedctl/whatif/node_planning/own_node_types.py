@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from math import log2
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -47,7 +48,13 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
     nodes_by_kind: dict[object, list[Node]] = {}
     for node in sorted(workers, key=lambda node: (_amount(node, "cpu"), _amount(node, "memory"), node.name)):
         labels = node.metadata.labels
-        size = labels.get(INSTANCE_TYPE) or (round(_amount(node, "cpu")), round(_amount(node, "memory") / 2**30))
+        memory = round(_amount(node, "memory") / 2**30)
+        # Machines of one type differ a little in memory. Some distributions give all machines the same type.
+        size = (
+            labels.get(INSTANCE_TYPE),
+            round(_amount(node, "cpu")),
+            round(log2(memory or 1)) if INSTANCE_TYPE in labels else memory,
+        )
         resources = frozenset(name for name in node.status.allocatable if "/" in name and _amount(node, name))
         kind = (node_pool(node), size, resources, lasting_taints(node), *map(labels.get, selected_keys))
         nodes_by_kind.setdefault(kind, []).append(node)

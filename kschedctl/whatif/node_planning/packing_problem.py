@@ -87,7 +87,7 @@ class SampleCluster:
         self._node_types = node_types
         self.must_reschedule_victims = True
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
-        base_spec = SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned)
+        base_spec = SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned, set_aside=spec.set_aside)
         type_file = base_session.autoscaling.instance_types
         api_state = build_api_state(base_session.objects, base_spec, runs_in_phases=False, instance_types=type_file)
         rolling = (api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls)

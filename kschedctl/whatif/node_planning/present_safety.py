@@ -11,8 +11,11 @@ from collections.abc import Collection, Iterable
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.node_planning.limit_names import lacks_room
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -52,6 +55,31 @@ def accepting_present_losses(
         lost = most_lost_pods(single_kind.fatal_failures(today))
         accepted |= {(unit, workload): count for workload, count in lost.items() if workload not in in_plan}
     return replace(tolerance, accepted=accepted)
+
+
+def failing_elsewhere(losses: PresentLosses, changed_nodes: Collection[str]) -> dict[str, set[WorkloadKey]]:
+    """Map each other pool that has no spare node today to its workloads that cannot run on the changed nodes.
+
+    Chance decides which of them a node loss hits, and no number of nodes in the changed pool protects them.
+    """
+    api_state = losses.today.api_state
+    changed = [node for node in api_state.nodes if node.name in changed_nodes]
+    short = {
+        pod.workload
+        for failure in losses.failures(FailureUnit.NODES)
+        for pod in failure.pending
+        if lacks_room(pod)
+        and not (failure.pins(pod, api_state) or (pod.record and is_placeholder(pod.record.pod.spec)))
+    }
+    others = (node for node in api_state.nodes if node.name not in changed_nodes)
+    in_plan = workloads_on(losses.today, changed_nodes)
+    failing = {}
+    for pool, nodes in group_pairs((pool_or_instance_type(node) or "<none>", node.name) for node in others).items():
+        samples = {api_state.workload_of(pod): pod for pod in api_state.pods_on(nodes) if is_recreated(pod)}
+        foreign = {key for key, pod in samples.items() if not own_nodes(pod, changed, api_state.find).nodes} - in_plan
+        if foreign & short:
+            failing[pool] = foreign
+    return failing
 
 
 def accepting_zonal_volumes(

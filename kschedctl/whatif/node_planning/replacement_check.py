@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace as replace_change
 from functools import cached_property
-from itertools import chain, takewhile
+from itertools import chain, compress, takewhile
 from typing import Final
 
 from msgspec import Struct
@@ -13,20 +13,24 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pool_move import PoolMove
 from kschedctl.simulation.replicas import scale
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.node_planning.swaps import runs_same_pods
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
 from kschedctl.whatif.orders import Attempt, Question, attempts, can_repeat, describe_unscheduled
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
@@ -45,13 +49,17 @@ _MAX_ROLLED_WORKLOADS: Final = 100
 
 
 class PoolProblem(Struct, frozen=True):
-    """Why a replacement fails: `pods` without a node, also after the loss of `failed`, or a `restart`."""
+    """Why a replacement fails: `pods` without a node, also after the loss of `failed`, or a `restart`.
+
+    `drain_finding` is the id of what refuses a drain, and `scarce` has the resources that the pool lacks.
+    """
 
     text: str
     pods: Sequence[TrackedPod] = ()
     restart: BrokenRestart | None = None
     failed: tuple[str, ...] = ()
-    blocks_drain: bool = False
+    drain_finding: str = ""
+    scarce: tuple[str, ...] = ()
 
 
 class ReplacementCheck:
@@ -137,6 +145,14 @@ class ReplacementCheck:
         """What fails in the order of the input, during the move or later."""
         return self.move_problem or self._later_problem(self.result)
 
+    @cached_property
+    def is_beyond_help(self) -> bool:
+        """Whether the move deletes every node and strands only pinned pods, which no other count would change."""
+        api_state = self.result.api_state
+        if not (self.move_problem and self.move_problem.pods) or any(move.kept for move in api_state.pool_moves):
+            return False
+        return all(is_pinned_to_lost(pod, self._removed_names, api_state) for pod in self.move_problem.pods)
+
     @property
     def fits_only_if_larger(self) -> bool:
         """Whether the move fails, but not at the high end of the estimates."""
@@ -182,14 +198,23 @@ class ReplacementCheck:
 
     def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> PoolProblem | None:
         with result.simulator.fork() as fork:
-            # An autoscaler would copy the old nodes, which the pool can no longer launch.
-            for move in (move for move in result.api_state.pool_moves if move.changes_type):
+            for move in self._moves_without_autoscaler:
                 labels = move.members[0].metadata.labels.items()
                 fork.api_state.fail_domains((key, value) for key, value in labels if value == move.pool)
             if rollout_order is not None:
                 self._restarts.roll_out_all(fork, rollout_order)
             restart = self._restarts.first_broken(fork)
         return None if restart is None else PoolProblem(restart.text, restart=restart)
+
+    @cached_property
+    def _moves_without_autoscaler(self) -> list[PoolMove]:
+        """An autoscaler copies the old nodes. They stand for the new type only if that runs the same pods."""
+        api_state = self.result.api_state
+        workloads = filter(None, map(api_state.ownership.workload, self._restarts.workloads))
+        specs = [pod_template(workload).spec for workload in workloads if not isinstance(workload, DaemonSet)]
+        return [
+            move for move in api_state.pool_moves if move.changes_type and not runs_same_pods(move, specs, api_state)
+        ]
 
     @cached_property
     def _affected_nodes(self) -> list[Node]:
@@ -228,16 +253,16 @@ class ReplacementCheck:
     def drain_problem(self) -> PoolProblem | None:
         """What keeps an old node whatever replaces it, unless the user accepts that finding."""
         moves = self.result.api_state.pool_moves
-        names_by_finding = {
-            "drain-blocked-by-pdb": [
-                f"PDB {refusal.pdbs[0].name}" for move in moves for refusal in move.refused if refusal.status
-            ],
-            "drain-needs-flag": [f"pod {pod.name}" for move in moves for pod in move.bare_pods],
-            "tied-to-deleted-node": ["a local volume" for _ in self.lost_volumes],
+        pdbs = [refusal.pdbs[0].name for move in moves for refusal in move.refused if refusal.status]
+        bare = [pod.full_name for move in moves for pod in move.bare_pods]
+        text_by_finding = {
+            "drain-blocked-by-pdb": pdbs and f"PDB {pdbs[0]} keeps a node",
+            "drain-needs-flag": bare and f"no controller would recreate pod {format_names(bare, 1)} after a drain",
+            "tied-to-deleted-node": self.lost_volumes and "a local volume keeps a node",
         }
-        for check_id, names in names_by_finding.items():
-            if names and check_id not in self._session.admission_inputs.accepted:
-                return PoolProblem(f"{names[0]} keeps a node", blocks_drain=True)
+        for check_id, text in text_by_finding.items():
+            if text and check_id not in self._session.admission_inputs.accepted:
+                return PoolProblem(str(text), drain_finding=check_id)
         return None
 
     @cached_property
@@ -289,8 +314,18 @@ class ReplacementCheck:
 def unfinished_move(result: SimulationResult) -> PoolProblem | None:
     """Return what a simulated move leaves undone."""
     if pods := result.simulator.newly_unscheduled:
-        return PoolProblem(describe_unscheduled(pods), pods)
+        return PoolProblem(describe_unscheduled(pods), pods, scarce=tuple(_scarce_resources(result, pods)))
     return PoolProblem(result.obstacle) if result.stuck_rollouts else None
+
+
+def _scarce_resources(result: SimulationResult, pods: Sequence[TrackedPod]) -> Iterator[str]:
+    """The scheduler's message about the first pod also has what the nodes of other pools lack."""
+    cluster = result.session.cluster
+    names = {node.name for move in result.api_state.pool_moves for node in move.nodes}
+    rows = [row for name, row in cluster.nodes.row_of.items() if name in names]
+    if record := next((pod.record for pod in pods if pod.event_reasons), None):
+        most_free = (cluster.nodes.allocatable[rows] - cluster.usage.requested[rows]).max(axis=0, initial=0)
+        yield from compress(cluster.resources.names, cluster.pods.classes.requests[record.pod_class.index] > most_free)
 
 
 def _can_start(simulator: Simulator, workload: Workload) -> bool:

@@ -183,6 +183,8 @@ class ReplacementSearch:
 
         def problem_with(count: int) -> PoolProblem | None:
             trial = check(count).low
+            if trial.replacement.is_beyond_help:
+                return None
             # Room for a failure is nearly always room for a restart.
             return trial.capacity_problem if self.survival.is_required else trial.problem
 
@@ -193,6 +195,8 @@ class ReplacementSearch:
         elif self.keeps_today and options.is_swap(pool_type.name, start):
             start = len(options.members)
         count = _first_passing(problem_with, start, min(2 * start + lowest, options.max_count(pool_type)))
+        if count is not None and check(count).low.replacement.is_beyond_help:
+            return self._result(pool_type.name, count, None, in_all_orders=False)
         if count == start:
             count = _last_passing(problem_with, start, lowest)
         if count is None or check(count).low.replacement.drain_problem or check(count).low.replacement.doubt:

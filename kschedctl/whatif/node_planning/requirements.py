@@ -40,6 +40,7 @@ class PlanRequirements(Struct, frozen=True):
         wants_all_orders: Add nodes until the mix also holds in other orders of events.
         max_cost: The cost above which the mix does without those additional nodes, if any.
         accepted_losses: See `FailureTolerance.accepted`.
+        except_pinned: See `FailureTolerance`.
     """
 
     spec: SimulationSpec
@@ -56,6 +57,7 @@ class PlanRequirements(Struct, frozen=True):
     wants_all_orders: bool = False
     max_cost: float | None = None
     accepted_losses: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
+    except_pinned: bool = False
 
 
 class NodePlanResult(Struct, frozen=True):

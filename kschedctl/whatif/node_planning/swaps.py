@@ -6,6 +6,7 @@ the drains happen to put the pods, as after any upgrade of today's nodes. It mus
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from math import inf
 from typing import Final
@@ -13,11 +14,16 @@ from typing import Final
 from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
+from kschedctl.simulation.pool_move import PoolMove
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import matches_node
 
 _EQUAL_MEMORY: Final = 0.99
 """Machines of one size differ in what their firmware and kernel take."""
@@ -34,6 +40,31 @@ def can_stand_in(pool_type: PoolType, members: Sequence[Node], store: Store) -> 
         if any(limit < old_limits.get(driver, inf) for driver, limit in new_limits.items()):
             return False
     return True
+
+
+def runs_same_pods(move: PoolMove, specs: Sequence[PodSpec], store: Store) -> bool:
+    """Return whether each pod that fits an empty old node of a pool also fits an empty node of the new type."""
+    daemon_pods = filter(is_daemon_set_pod, store.pods_on(node.name for node in move.nodes[:1]))
+    overhead = sum((_requests(pod.spec) for pod in daemon_pods), Counter[str]())
+
+    def fits(spec: PodSpec, nodes: Sequence[Node]) -> bool:
+        requests = _requests(spec) + overhead
+        return any(
+            matches_node(spec, node)
+            and all(
+                amount <= parse_quantity(allocatable_of(node).get(name, 0)).nano for name, amount in requests.items()
+            )
+            for node in nodes
+        )
+
+    new_taints = {taint for node in move.added for taint in node.spec.taints}
+    if new_taints.difference(*(node.spec.taints for node in move.members)):
+        return False
+    return all(fits(spec, move.nodes) or not fits(spec, move.members) for spec in specs)
+
+
+def _requests(spec: PodSpec) -> Counter[str]:
+    return Counter({name: amount.nano for name, amount in pod_requests(spec).items()})
 
 
 def _is_as_large(pool_type: PoolType, node: Node) -> bool:

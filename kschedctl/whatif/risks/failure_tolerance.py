@@ -19,11 +19,11 @@ from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -64,7 +64,7 @@ class FatalFailure(Struct, frozen=True):
         """The failed zones, if it is a zone failure."""
         return () if self.failed == self.nodes else self.failed
 
-    def pins(self, pod: TrackedPod, store: Store) -> bool:
+    def pins(self, pod: TrackedPod, store: ApiState) -> bool:
         """Return whether a pod is pinned to what has failed."""
         return is_pinned_to_lost(pod, self.nodes, store, self.zones)
 
@@ -86,6 +86,7 @@ class FailureTolerance(Struct, frozen=True):
         accepted: How many pods a workload may lose in one kind of failure, because it already does so today.
         accepts_placeholders: Whether placeholder pods may stay pending, as they are meant to.
         except_pinned: Whether pods that are pinned to what is lost may stay pending.
+        elsewhere: The workloads of other pools, whose pods do not count when nodes are lost.
     """
 
     nodes: int = 0
@@ -95,6 +96,7 @@ class FailureTolerance(Struct, frozen=True):
     accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
     accepts_placeholders: bool = False
     except_pinned: bool = False
+    elsewhere: frozenset[WorkloadKey] = frozenset()
 
     @property
     def is_required(self) -> bool:
@@ -124,9 +126,13 @@ class FailureTolerance(Struct, frozen=True):
                     has_fatal_failure = True
                     yield failure
 
-    def unaccepted(self, failure: FatalFailure, pods: tuple[TrackedPod, ...], store: Store) -> tuple[TrackedPod, ...]:
+    def unaccepted(
+        self, failure: FatalFailure, pods: tuple[TrackedPod, ...], store: ApiState
+    ) -> tuple[TrackedPod, ...]:
         """Return those unscheduled pods of a failure whose workloads lose more than is `accepted`."""
         unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
+        if unit is FailureUnit.NODES:
+            pods = tuple(pod for pod in pods if pod.workload not in self.elsewhere)
         if self.except_pinned:
             pods = tuple(pod for pod in pods if not failure.pins(pod, store))
         if self.accepts_placeholders:
