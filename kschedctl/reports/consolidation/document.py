@@ -76,7 +76,7 @@ def _screen_blocks(report: Consolidation) -> Iterator[Block]:
         yield _removals_table(report, is_wide=False)
         needed = [group for group in report.stays if group.hold in ("room", "failure", "restart")]
         if needed:
-            yield ReasonsTable.single_group("why other nodes are needed", needed)
+            yield ReasonsTable.single_group("why other nodes are needed", needed[:1])
     elif report.stays and not (report.nodes or (report.right_sizing and report.safety.minimum)):
         yield ReasonsTable.single_group("why nodes are kept", report.stays)
 

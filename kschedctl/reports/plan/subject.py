@@ -113,8 +113,7 @@ def _result(report: NodePlan) -> str:
     if not report.possible:
         return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
     if report.failed_without and not report.pending_without:
-        loss = f"the loss of {failure_phrase(report.failed_without, report.rooms)}"
-        return f"Add {purchase_text(report)} to survive {failures_text(report) if report.set_aside.pinned else loss}"
+        return f"Add {purchase_text(report)} to survive {failures_text(report)}"
     return f"Add {purchase_text(report)} to schedule {plural(_requested_pod_count(report), 'pod')}"
 
 

@@ -50,7 +50,6 @@ def names(workloads):
         pytest.param(local_store("a1", "a1", "b1"), id="local volume"),
         pytest.param(app("db", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}}), id="selector"),
         pytest.param(app("db", "a1", pod=requiring("a1")), id="affinity"),
-        pytest.param(app("db", "a1", pod={"nodeName": "a1"}), id="nodeName"),
     ],
 )
 def test_pinned_pod_is_set_aside_only_on_request(pinned, mode):
@@ -67,6 +66,11 @@ def test_label_pins_only_if_the_pools_new_nodes_lack_it(label, count, pinned):
     cluster = [labeled(first, label), *others, *app("db", "a1", pod={"nodeSelector": label})]
     report = Case(f"{SPARE_NODE} --except-pinned", cluster).report()
     assert (added(report), names(report["setAside"]["pinned"])) == (count, pinned)
+
+
+def test_node_name_in_a_template_pins():
+    report = Case(f"{SPARE_NODE} --except-pinned", [*nodes(), *app("db", "a1", pod={"nodeName": "a1"})]).report()
+    assert (added(report), names(report["setAside"]["pinned"])) == (0, ["db"])
 
 
 def test_pod_with_two_hosts_is_not_pinned():
