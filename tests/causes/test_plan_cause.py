@@ -26,4 +26,4 @@ def test_plan_names_the_node_failure_that_requires_new_nodes(ask):
     full = running("abc", template={"containers": [container(cpu="3")]})
     _, report = ask(f"{PLAN} --survive nodes=1", c=[*nodes(), *full], k=CATALOG)
     assert (report["failedWithout"], report["pendingWithout"]) == (["a"], [])
-    assert "to survive the loss of a" in cli.run(*PLAN.split(), "--survive", "nodes=1").stdout
+    assert "to survive the loss of any 1 node" in cli.run(*PLAN.split(), "--survive", "nodes=1").text
