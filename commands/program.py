@@ -30,7 +30,7 @@ COMMAND_SUMMARIES: Final = {
     "drain": "Simulate draining nodes and report blockers.",
     "capacity": "Show how full each pool is, or how many more replicas fit.",
     "gate": "Check that a release fits, or run scenario files, in CI.",
-    "snapshot": "Take, inspect, compare or redact cluster snapshots.",
+    "snapshot": "Work with cluster snapshots: take, info, diff, convert, rbac.",
     "plan": "Find the cheapest nodes to add, or nodes to remove.",
     "preempt": "Show which pods a pod would preempt.",
     "sweep": "Run a grid of scenarios, such as the loss of each zone.",

@@ -43,7 +43,7 @@ app = typer.Typer(
     add_completion=False,
     cls=KubectlStyleGroup,
     context_settings=HELP_SETTINGS,
-    help="Save, inspect, compare and convert cluster snapshots.",
+    help="Take, summarize, compare and convert cluster snapshots.",
 )
 
 Inputs = Annotated[

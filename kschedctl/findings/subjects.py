@@ -622,7 +622,11 @@ class CheckedScenario(Subject, frozen=True):
         upgraded = DrainableExpectation(expected.upgradable.nodes, together=True) if expected.upgradable else None
         drains = [drain for drain in (expected.drainable, upgraded) if drain]
         failure_tolerance = FailureTolerance(
-            expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
+            expected.survives_nodes,
+            expected.survives_zones,
+            expected.fail_mode,
+            expected.is_fail_mode_assumed,
+            except_pinned=expected.except_pinned,
         )
         is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
         is_drainable = all(outcome.passed for outcome in self.outcomes if outcome.rule == "drainable")

@@ -16,7 +16,7 @@ from typing import BinaryIO, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.errors import InputError, Place
 from kschedctl.findings.checks.decisions import NO_REQUESTS
@@ -36,14 +36,16 @@ from kschedctl.operations.risk_causes import blocked_by_growth
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.build import growth_report, pool_report, trend_report
 from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
+from kschedctl.reports.set_aside import SetAside
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.changes.growth import Grow, stores_without_disks
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import grown_share, pools_of
 from kschedctl.whatif.growth.search import GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
+from kschedctl.whatif.growth.usable_nodes import UsableNodes
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -82,14 +84,15 @@ def capacity_overview(
 
 
 def _overview(
-    prepared: PreparedSimulation, question: OverviewQuestion, observer: Observer = SILENT
+    prepared: PreparedSimulation, question: OverviewQuestion, observer: Observer = SILENT, *, tests_fix: bool = False
 ) -> CapacityOverview:
     cluster = prepared.cluster
     cluster.require_nodes()
     spec = prepared.plan()
     selection = f"namespace/{question.growing_namespace}" if question.growing_namespace else ""
+    growth_spec = replace(spec, ignore_pending=True)
     search = GrowthSearch(
-        cluster.session, prepared.scheduling, spec, selection, question.fail_mode, partial(_diagnose, cluster)
+        cluster.session, prepared.scheduling, growth_spec, selection, question.fail_mode, partial(_diagnose, cluster)
     )
     simulator = search.simulator
     settled = SimulationResult(simulator, spec, cluster.session)
@@ -104,10 +107,12 @@ def _overview(
 
     pools = pools_of(simulator.session.cluster, simulator.api_state)
     pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)
-    losses = {pool.name: pool_losses.report(pool) for pool in pools}
+    losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
     growing = {workload.key for workload in search.workloads}
-    surviving = {name for name, loss in losses.items() if loss.survives}
-    growth, by_pool = search.run(pools, surviving, check_new_pods, observer)
+    surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}
+    growth, by_pool = search.run(pools, surviving, check_new_pods, observer, only_first_step=tests_fix)
+    usable_nodes = UsableNodes(simulator, pools)
+    stores = stores_without_disks(simulator.api_state, max(growth.percent, 1) if growth else 1, selection)
     if cluster.session.has_autoscaler and not cluster.autoscales:
         reason = "to count the nodes that the autoscaler can add, use --autoscale"
         caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))
@@ -128,22 +133,32 @@ def _overview(
         growing_share=grown_share(pools, growing),
         growth=growth_report(growth) if growth else None,
         pools=[
-            pool_report(simulator.session.cluster, pool, by_pool.get(pool.name), losses[pool.name], growing)
+            pool_report(
+                simulator, pool, by_pool.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
+            )
             for pool in pools
         ],
         other_nodes=[node.name for node in other_nodes],
         unready_nodes=[node.name for node in other_nodes if _is_unready(node)],
         since=since,
         pending_pods=sum(not is_placeholder_task(pod) for pod in settled.pending),
+        namespace_share=grown_share(pools, growing, Grow(0, selection).scope(simulator.api_state))
+        if selection
+        else None,
+        set_aside=SetAside(
+            pending=sorted(simulator.api_state.set_aside),
+            pinned=list(dict.fromkeys(workload for loss in losses.values() for workload in loss.pinned)),
+            stores=list(map(named, stores)),
+        ),
     )
     obstacle = growth.obstacle if growth and not growth.percent else None
     failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
     simulated = SimulatedQuestion(
-        spec=replace(spec, ignore_pending=True),
+        spec=growth_spec,
         later_trials=[Question(partial(run_growth, failed_growth))] if failed_growth else [],
         find_blocked=lambda: [obstacle.cause] if obstacle else [],
         final_session=simulator.session,
-        ask_again=lambda changed: _overview(changed, question),
+        ask_again=lambda changed: _overview(changed, question, tests_fix=True),
     )
     return answer(prepared, simulated, lambda _: report)
 

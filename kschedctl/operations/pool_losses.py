@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from typing import Final
 
 from msgspec import Struct
@@ -27,6 +28,7 @@ from kschedctl.whatif.growth.pools import MeasuredPool
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
+from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_NODES: Final = 30
 _NODES_OF_LARGE_POOL: Final = 10
@@ -45,6 +47,7 @@ class _LossTrial(Struct, frozen=True):
         is_judged: Whether every displaced pod could be evaluated.
         is_tight: Whether another order could give another result.
         doubts: What the input lacks to evaluate the displaced pods.
+        pinned: The workloads that lack only pods which are pinned to the node.
     """
 
     node: str
@@ -54,6 +57,10 @@ class _LossTrial(Struct, frozen=True):
     is_judged: bool
     is_tight: bool
     doubts: Sequence[Caveat]
+    pinned: frozenset[WorkloadKey]
+
+    def without_pinned(self) -> _LossTrial:
+        return replace(self, blocked=[entry for entry in self.blocked if entry.workload not in self.pinned])
 
     @property
     def lacks_capacity(self) -> bool:
@@ -76,37 +83,50 @@ class PoolLosses:
     def report(self, pool: MeasuredPool) -> PoolNodeLoss:
         """Return the worst loss of a pool's nodes. A large pool loses only those that are likely to be the worst."""
         nodes = pool.nodes if len(pool.nodes) <= _MAX_NODES else pool.nodes[:_NODES_OF_LARGE_POOL]
+        try_loss = cache(self._try)
         trials = []
         for done_count, node in enumerate(nodes):
             self._observer.progress("node losses", done_count, len(nodes))
             if not self._spare_nodes.covers_failure([node], self._fail_mode):
-                trials.append(self._try(node))
-        failed = [trial for trial in trials if trial.blocked] or self._failures_in_other_orders(trials)
-        if not failed:
+                trials.append(try_loss(node))
+        report = self._worst(trials, len(nodes), try_loss)
+        if not (pinned := {key for trial in trials for key in trial.pinned}):
+            return report
+        others = self._worst(
+            [trial.without_pinned() for trial in trials],
+            len(nodes),
+            lambda *loss, **options: try_loss(*loss, **options).without_pinned(),
+        )
+        return replace(report, pinned=list(map(named, sorted(pinned))), except_pinned=others)
+
+    def _worst(self, trials: list[_LossTrial], node_count: int, try_loss: Callable[..., _LossTrial]) -> PoolNodeLoss:
+        if not any(trial.blocked for trial in trials):
+            trials = [*trials, *self._in_other_orders(trials, try_loss)]
+        if not (failed := [trial for trial in trials if trial.blocked]):
             survives = True if all(trial.is_judged for trial in trials) else None
             doubt = next((doubt for trial in trials for doubt in trial.doubts), None)
-            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=len(nodes), doubt=doubt), trials)
+            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=node_count, doubt=doubt), trials)
         failed.sort(key=lambda trial: (not trial.lacks_capacity, -len(trial.blocked), trial.node))
-        report = PoolNodeLoss(survives=False, nodes_tried=len(nodes))
+        report = PoolNodeLoss(survives=False, nodes_tried=node_count)
         if self._cluster.autoscales or not self._simulator.session.has_autoscaler:
             return _with_failures(report, failed)
         previews = []
         for trial in failed:
-            preview = self._try(trial.node, trial.seed, is_preview=True)
+            preview = try_loss(trial.node, trial.seed, is_preview=True)
             if preview.blocked:  # a loss that no new node makes up for is the worst
                 others = [other for other in failed if other is not trial]
                 return _with_failures(replace(report, survives_with_autoscaler=False), [preview, *others])
             previews.append(preview)
         return _with_new_nodes(_with_failures(replace(report, survives_with_autoscaler=True), failed), previews)
 
-    def _failures_in_other_orders(self, passed: Sequence[_LossTrial]) -> list[_LossTrial]:
+    def _in_other_orders(self, passed: list[_LossTrial], try_loss: Callable[..., _LossTrial]) -> Iterator[_LossTrial]:
         """Repeat the first tight trials, until one fails."""
         order_count = (self._cluster.options.orders or _ORDERS) if self._cluster.transport is None else 1
         for trial in [trial for trial in passed if trial.is_tight][:_MAX_REPEATED_NODES]:
             for seed in range(1, order_count):
-                if (repeat := self._try(trial.node, seed)).blocked:
-                    return [repeat]
-        return []
+                yield (repeat := try_loss(trial.node, seed))
+                if repeat.blocked:
+                    return
 
     def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
         loss = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode)
@@ -130,6 +150,7 @@ class PoolLosses:
                 is_judged=len(blocked) == len(keys),
                 is_tight=may_differ_in_other_orders(result),
                 doubts=ranked_doubts(diagnoser.caveats),
+                pinned=frozenset(keys).difference(harmed_workloads(result, except_pinned_to=[node])),
             )
 
 

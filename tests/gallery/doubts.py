@@ -185,6 +185,12 @@ _RELEASES = {
     "order-dependent": ask(
         "gate", [web(1, 3500), m.deployment("root", 1, m.pod_spec(1000))], nodes=[A1, s.node("b1", cpu=1500)]
     ),
+    "partial-growth": ask(
+        "gate scenario.json",
+        [web(2, 10), m.deployment("tenant", 1, m.pod_spec(3800))],
+        nodes=[A1],
+        scenario=scenario({"growth": "30%"}),
+    ),
     "patch-drops-fields": ask("simulate --patch patch.json", cluster=LIVE, patch=IMAGE_PATCH),
     "replicas-not-applied": ask("simulate --scale shop/rs/web-5d4f=0", cluster=LIVE),
     "rollout-may-be-stuck": template_without_digest(),

@@ -211,9 +211,12 @@ def test_commands_agree_on_growth(sample_size):
         if growth is None or growth["limit"] is None:
             continue
         percentages.add(growth["percent"])
-        assert gate({"growth": f"{growth['percent']}%"}, cluster).report()["verdict"] == "yes", seed
+        only_replicas = "--allow-caveat partial-growth"
+        fitting = gate({"growth": f"{growth['percent']}%"}, cluster, options=only_replicas)
+        assert fitting.report()["verdict"] == "yes", seed
         assert Case(f"simulate --grow {growth['percent']}%", cluster).report()["verdict"] == "yes", seed
-        assert gate({"growth": f"{growth['limit']['percent']}%"}, cluster).report()["verdict"] != "yes", seed
+        failing = gate({"growth": f"{growth['limit']['percent']}%"}, cluster, options=only_replicas)
+        assert failing.report()["verdict"] != "yes", seed
     assert len(percentages) > 1
 
 

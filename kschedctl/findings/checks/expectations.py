@@ -21,6 +21,14 @@ UNSCHEDULED_NOT_COUNTED = register(
     "some pods are not scheduled",
     "Add the expectation schedulable: all to the scenario, which shows why they have no node",
 )
+PARTIAL_GROWTH = register(
+    "partial-growth",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "The replicas that `growth` adds fit, but the same growth of other requests, such as single replicas, does not.",
+    "only a part of the requests has room to grow",
+    "Add nodes that those workloads can use. If they will not grow, select the others, as in growth: NAMESPACE=30%",
+)
 MANIFESTS_UNUSED = register(
     "manifests-unused",
     Stage.APPLY,
@@ -89,6 +97,22 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
             f"passed without counting the unscheduled pods of {titles_of(workloads)}",
             workloads,
         )
+
+
+@runs_on(CheckedScenario)
+def partial_growth(scenario: CheckedScenario) -> Iterator[Finding]:
+    """Report a growth that fits only because some requests keep their size."""
+    if not all(outcome.passed for outcome in scenario.outcomes):
+        return
+    for outcome in scenario.outcomes:
+        if outcome.extent and (missing := outcome.extent.missing_room):
+            pool = f"pool {missing.pool}" if missing.pool else "the cluster"
+            resource = "pod slots" if missing.resource == "pods" else missing.resource
+            yield PARTIAL_GROWTH.finding(
+                f"the added replicas fit, but {pool} lacks the {resource} for the same growth of its other requests",
+                missing.workloads,
+                evidence=[f"Those include {titles_of(missing.workloads)}."],
+            )
 
 
 @runs_on(CheckedScenario)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from textwrap import shorten
 from typing import Final
@@ -58,6 +59,8 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
     _CONTROL_PLANE: "control plane stops",
 }
 _SHORT_CAUSE_WIDTH: Final = 44
+_LONG_NAME: Final = re.compile(r"(\S{16})\S{16,}")
+"""Such a name would leave no room for what is wrong with its object."""
 _ORDERS: Final = {"certain": "", "likely": ", in most simulated runs", "possible": ", in a few simulated runs"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
@@ -213,6 +216,7 @@ def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
         paths = (split_pointer(setting.path) for setting in risk.cause.settings)
         resources = (path[-1] for path in paths if list(path[-2:-1]) in (["requests"], ["allocatable"]))
         text = f"not enough {next(resources, 'capacity')}"
+    text = _LONG_NAME.sub(r"\1…", text)
     return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, _SHORT_CAUSE_WIDTH, placeholder="…")
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl._version import __version__
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.fix import Fix
+from kschedctl.causes.base import named
 from kschedctl.causes.reasons import main_reason
 from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
@@ -24,6 +25,7 @@ from kschedctl.reports.gate.model import (
     ChangedPool,
     ChangedWorkload,
     ChangeImpact,
+    CheckedGrowth,
     Expectation,
     Gate,
     GateFinding,
@@ -37,6 +39,7 @@ from kschedctl.reports.gate.model import (
 from kschedctl.reports.gate.responsible_field import ManifestField, diagnosis_lines, responsible_field
 from kschedctl.reports.model import Blocked, Caveat, SchedulerSummary, SourcePlace
 from kschedctl.reports.next_steps import failure_command
+from kschedctl.reports.set_aside import SetAside
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.fixes import FixReport
@@ -252,6 +255,21 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
         ],
         next_steps=[*result.next_steps, *_failure_commands(scenario, result)],
         smallest_surge=result.smallest_surge,
+        growth=_checked_growth(result),
+        set_aside=SetAside(
+            pending=sorted(result.grown.api_state.set_aside) if result.grown else [],
+            pinned=list(map(named, result.pinned)),
+            stores=list(map(named, result.extent.stores)) if result.extent else [],
+        ),
+        pinned_obstacles=list(map(named, result.pinned_obstacles)),
+    )
+
+
+def _checked_growth(result: ExpectationResult) -> CheckedGrowth | None:
+    if (extent := result.extent) is None:
+        return None
+    return CheckedGrowth(
+        extent.selections, extent.share, not (result.findings or result.excused or extent.missing_room)
     )
 
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Annotated, Literal
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
@@ -22,6 +22,7 @@ from kschedctl.reports.model import (
     failure,
     worst_answer,
 )
+from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
@@ -54,6 +55,14 @@ class GateFinding(ReportObject, frozen=True):
     advice: Annotated[str, doc("`nextStep` without the name of the workload.")] = ""
 
 
+class CheckedGrowth(ReportObject, frozen=True):
+    """How much of the load the expectation `growth` has covered."""
+
+    selections: Annotated[list[str], doc("The selected workloads. Empty for all.")]
+    share: Annotated[float, doc("The fraction of their cpu requests whose replicas grew.")]
+    all_requests_fit: Annotated[bool, doc("Whether those replicas fit, and the other requests can grow as much.")]
+
+
 class Expectation(ReportObject, frozen=True):
     """An expectation and its result."""
 
@@ -67,6 +76,9 @@ class Expectation(ReportObject, frozen=True):
         list[GateFinding], doc("Violations that the base revision has too, and that are no worse.")
     ] = []
     smallest_surge: Annotated[int | None, doc("The smallest maxSurge with which a failed upgrade completes.")] = None
+    growth: Annotated[CheckedGrowth | None, doc("Null for other rules than `growth`.")] = None
+    set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
+    pinned_obstacles: Annotated[list[NamedObject], doc("The workloads whose pinned pods fail `survives`.")] = []
 
 
 class WorkloadRequests(ReportObject, frozen=True):

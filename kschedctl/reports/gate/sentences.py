@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, join_with_or, plural
@@ -11,12 +11,14 @@ from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.header import already_pending_facts
 from kschedctl.reports.model import ClusterSummary, SourcePlace
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
+from kschedctl.reports.set_aside import full_names, set_aside_sentences
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.sentences import rollout_state, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.growth.pools import share_text
 from kschedctl.whatif.scenarios.registry import expectation_types
 
 NO_EFFECT: Final = "This change does not affect scheduling"
@@ -104,6 +106,23 @@ def excused_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     for expectation in scenario.expectations:
         texts += (next(iter(finding.facts), finding.message) for finding in expectation.excused)
     return [("already in base", text) for text in texts]
+
+
+def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
+    """Say what the expectations about capacity cover, and what more nodes cannot help."""
+    for expectation in scenario.expectations:
+        if growth := expectation.growth:
+            scope = f" of {format_names(growth.selections)}" if growth.selections else ""
+            yield f"Replicas grew in workloads with {share_text(growth.share)}{scope}."
+            if growth.all_requests_fit and growth.share < 1:
+                yield "Free capacity covers as much growth of the rest, apart from DaemonSets and fixed-size stores."
+        yield from set_aside_sentences(expectation.set_aside, "node or zone")
+    failed = (expectation for expectation in scenario.expectations if not expectation.passed)
+    if pinned := list(dict.fromkeys(workload for expectation in failed for workload in expectation.pinned_obstacles)):
+        yield (
+            f"More nodes cannot help the pinned pods of {full_names(pinned)}. "
+            "To test only the other pods, add exceptPinned: true under survives."
+        )
 
 
 def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:

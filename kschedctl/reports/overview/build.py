@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.rejection import FilterRejection
@@ -11,6 +11,7 @@ from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.reports.cause.build import blocked_report, cause_report
 from kschedctl.reports.overview.model import (
     CapacityTrend,
+    FullNode,
     Growth,
     GrowthLimit,
     LargestPod,
@@ -21,8 +22,9 @@ from kschedctl.reports.overview.model import (
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.growth.limits import autoscaler_limit
 from kschedctl.whatif.growth.pools import (
     MeasuredPool,
     largest_fitting_pod,
@@ -33,6 +35,7 @@ from kschedctl.whatif.growth.pools import (
 )
 from kschedctl.whatif.growth.room import MeasuredRoom, measure_room
 from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
+from kschedctl.whatif.growth.usable_nodes import CrowdedNode
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -62,13 +65,15 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
 
 
 def pool_report(
-    cluster: ClusterState,
+    simulator: Simulator,
     pool: MeasuredPool,
     growth: PoolGrowth[BlockedWorkload] | None,
-    node_loss: PoolNodeLoss,
+    node_loss: PoolNodeLoss | None,
     growing: Container[WorkloadKey],
+    crowded: Iterable[CrowdedNode],
 ) -> PoolOverview:
-    """Describe one pool. It was measured with its placeholder pods, which have since left the `cluster`."""
+    """Describe one pool. It was measured with its placeholder pods, which have since left the cluster."""
+    cluster = simulator.session.cluster
     usage = pool.usage
     remaining = pool_usage(cluster, pool.nodes)
     freed = {name: usage[name].requested - amounts.requested for name, amounts in remaining.items()}
@@ -93,7 +98,15 @@ def pool_report(
         pods_without_requests=sum(not amounts.get("memory") for amounts in without_cpu),
         pods_without_cpu_request=len(without_cpu),
         limits=loads_of(node_pool_limits(cluster, pool.nodes)),
+        autoscaler_limit=autoscaler_limit(simulator.api_state, pool.nodes),
+        full_nodes=list(map(_full_node, crowded)),
+        role=pool.role,
     )
+
+
+def _full_node(node: CrowdedNode) -> FullNode:
+    load = Load(node.usage.requested, node.usage.allocatable)
+    return FullNode(node=node.name, resource=node.resource, load=load, workloads=list(map(named, node.workloads)))
 
 
 def _room_report(room: MeasuredRoom | None) -> UsableRoom | None:
@@ -120,6 +133,7 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
         trends.append(
             PoolTrend(
                 pool=name,
+                role=new.role or old.role,
                 nodes_before=len(old.nodes),
                 nodes_after=len(new.nodes),
                 before=old_loads,

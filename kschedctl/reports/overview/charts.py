@@ -14,6 +14,7 @@ from kschedctl.reports.overview.pool_wording import (
     resource_title,
 )
 from kschedctl.reports.tone import Tone
+from kschedctl.whatif.growth.pools import share_text
 
 
 def key_figures(report: CapacityOverview) -> list[KeyFigure]:
@@ -29,7 +30,9 @@ def key_figures(report: CapacityOverview) -> list[KeyFigure]:
         tone = Tone.YES if count == len(losses) else Tone.MIXED
         figures.append(KeyFigure("Pools that survive a node loss", f"{count} of {len(losses)}", tone))
     if report.growth:
-        figures.append(KeyFigure("Growth in replicas", growth_text(report.growth)))
+        figures.append(
+            KeyFigure(f"Growth in replicas, for {share_text(report.growing_share)}", growth_text(report.growth))
+        )
     return figures
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
@@ -40,13 +41,15 @@ from kschedctl.reports.overview.model import (
 from kschedctl.reports.overview.pool_wording import (
     column_title,
     difference_text,
+    full_node_sentence,
     growth_text,
     largest_pod_text,
+    limit_cell,
     loss_cell,
     loss_sentence,
     pool_name,
     resource_title,
-    room_text,
+    room_cell,
     share_change_text,
 )
 from kschedctl.reports.overview.subject import overview_answer, overview_subject
@@ -68,6 +71,7 @@ def documents(reports: Iterable[CapacityOverview], context: DocumentContext) -> 
             blocks=list(_blocks(report)),
             screen_blocks=list(_screen_blocks(report)),
             key_figures=key_figures(report),
+            prefers_tables=report.verdict == "yes",
         )
         yield with_diagnostic(document, overview_subject(report), overview_answer(report), context)
 
@@ -91,8 +95,11 @@ def _blocks(report: CapacityOverview) -> Iterator[Block]:
         yield from _trend_blocks(report.since)
     if pools:
         yield _pool_table(pools, draws_bars=True)
-    loss_sentences = filter(None, (loss_sentence(pool.pool, pool.node_loss, with_reason=True) for pool in pools))
+    loss_sentences = filter(
+        None, (loss_sentence(pool.role or pool.pool, pool.node_loss, with_reason=True) for pool in pools)
+    )
     yield FactList.from_pairs(("node loss", sentence) for sentence in loss_sentences)
+    yield FactList.from_pairs(("full node", full_node_sentence(node)) for pool in pools for node in pool.full_nodes)
     if pools and report.changes_fit:
         yield _growth_table(pools)
     yield FactList(list(_limit_facts(report)), is_separate=True)
@@ -115,6 +122,7 @@ def _pool_table(pools: Sequence[PoolOverview], *, draws_bars: bool) -> Table:
     table = TableBuilder(pools)
     table.add(_POOL, pool_name)
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: pool.nodes)
+    table.add(Column("limit", CellKind.NAME), limit_cell, when=any(pool.autoscaler_limit for pool in pools))
     fullest = [pool.fullest for pool in pools if pool.resources]
     for resource in dict.fromkeys([*MAIN_RESOURCES, *fullest]):
         long_title = f"{'CPU' if resource == 'cpu' else resource_title(resource)} requested"
@@ -123,9 +131,9 @@ def _pool_table(pools: Sequence[PoolOverview], *, draws_bars: bool) -> Table:
             partial(share, resource=resource),
         )
     if any(pool.node_loss for pool in pools):  # reports of earlier releases have neither column
-        table.add(Column("usable room"), lambda pool: room_text(pool.room))
+        table.add(Column("room now" if any(pool.can_add_nodes for pool in pools) else "usable room"), room_cell)
         table.add(Column("node loss"), lambda pool: loss_cell(pool.node_loss, pool.nodes))
-    return Table(table.columns, table.rows, "pool", _POOL_ROWS)
+    return Table(table.columns, table.rows, "pool", _POOL_ROWS, min_rows=len(table.rows))
 
 
 def _growth_table(pools: Sequence[PoolOverview]) -> Table:
@@ -198,12 +206,16 @@ def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
         table.add(Column(f"{resource} requested"), partial(_share_trend, resource))
     for resource in sorted({pool.fullest for pool in trend.pools}.difference(MAIN_RESOURCES)):
         table.add(Column(column_title(resource)), partial(share_change_text, resource))
-    yield Table(table.columns, table.rows, "pool", _POOL_ROWS)
+    yield Table(table.columns, table.rows, "pool", _POOL_ROWS, min_rows=len(table.rows))
     changed = [(pool, workload) for pool in trend.ranked_pools for workload in pool.workloads]
     if not changed:
         yield FactList.from_pairs([("workloads", "no requests have changed")])
         return
-    rows = [_workload_row(*item) for item in taking_turns(changed, lambda item: item[0].pool)]
+    own_changes = [item for item in changed if not _follows_nodes(*item)]
+    rows = [_workload_row(*item) for item in taking_turns(own_changes, lambda item: item[0].pool)]
+    for same in grouped((item for item in changed if _follows_nodes(*item)), lambda item: item[0].pool):
+        pool = same[0][0]
+        rows.append(_workload_row(pool, *(workload for _, workload in same)))
     numbers = [Column(title, CellKind.NUMBER) for title in (PODS, *MAIN_RESOURCES)]
     yield Table([Column("changed workload", CellKind.NAME_CUT), _POOL, *numbers], rows, "workload", _WORKLOAD_ROWS)
 
@@ -215,7 +227,18 @@ def _share_trend(resource: str, pool: PoolTrend) -> str:
     return f"{shares} ({difference_text(resource, added)})" if added else shares
 
 
-def _workload_row(pool: PoolTrend, trend: WorkloadTrend) -> Row:
-    pods = change_phrase(trend.before.get(PODS, 0), trend.after.get(PODS, 0))
-    added = (difference_text(name, trend.after.get(name, 0) - trend.before.get(name, 0)) for name in MAIN_RESOURCES)
-    return Row([workload_title(trend.workload), pool_name(pool), pods, *added])
+def _follows_nodes(pool: PoolTrend, trend: WorkloadTrend) -> bool:
+    """Return whether a DaemonSet has changed only with the number of nodes."""
+    return trend.workload.kind == "DaemonSet" and all(
+        trend.before.get(name, 0) * pool.nodes_after == trend.after.get(name, 0) * pool.nodes_before
+        for name in trend.before | trend.after
+    )
+
+
+def _workload_row(pool: PoolTrend, *trends: WorkloadTrend) -> Row:
+    """Tabulate one workload, or the sum of several DaemonSets."""
+    before = sum((Counter(trend.before) for trend in trends), Counter[str]())
+    after = sum((Counter(trend.after) for trend in trends), Counter[str]())
+    title = plural(len(trends), "DaemonSet") if trends[1:] else workload_title(trends[0].workload)
+    added = (difference_text(name, after[name] - before[name]) for name in MAIN_RESOURCES)
+    return Row([title, pool_name(pool), change_phrase(before[PODS], after[PODS]), *added])

@@ -5,17 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Final, Literal
 
+from msgspec import field
+
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
+from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.whatif.growth.limits import AutoscalerLimit
+from kschedctl.whatif.growth.pools import HIGH_SHARE
 
 MAIN_RESOURCES: Final = ("cpu", "memory")
 _LITTLE_ROOM: Final = 10
 """In percent of a pool's requests."""
-_HIGH_SHARE: Final = 0.9
+_LARGE_MOVE: Final = 0.1
+_ROLE = doc("The node role that names the pool on screens, if its nodes have no pool label.")
 LIMITS_DOC = doc("The limits of its Karpenter NodePool as `allocatable`, and its nodes' capacity as `requested`.")
 _LOADS = doc("By resource. `pods` are pod slots, and `attachments:DRIVER` is the attach limit of a CSI driver.")
 
@@ -67,6 +73,22 @@ class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     new_nodes: Annotated[int, doc("The most nodes that the autoscaler adds, if the pool survives with them.")] = 0
     autoscaler: Annotated[str, doc("The autoscaler that adds them.")] = ""
     doubt: Annotated[Caveat | None, doc("What the input lacks, if `survives` is null for that reason.")] = None
+    pinned: Annotated[list[NamedObject], doc("The workloads with a pod that cannot leave its lost node.")] = []
+    except_pinned: Annotated[PoolNodeLoss | None, doc("The result for all other pods. Null if none is pinned.")] = None
+
+    @property
+    def of_movable_pods(self) -> PoolNodeLoss:
+        """The result that more nodes can change."""
+        return self.except_pinned or self
+
+
+class FullNode(ReportObject, frozen=True, kw_only=True):
+    """A node that is at least 90% full, unlike its pool, and that workloads depend on."""
+
+    node: Annotated[str, doc("Its name.")]
+    resource: Annotated[str, doc("Its fullest resource.")]
+    load: Load
+    workloads: Annotated[list[NamedObject], doc("The workloads with a pod on it that can use only full nodes.")]
 
 
 class LargestPod(ReportObject, frozen=True, kw_only=True):
@@ -85,7 +107,9 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     runs_out_first: Annotated[list[str], doc("The resources that are fullest once growth has filled it, or else now.")]
     largest_pod: Annotated[LargestPod | None, doc("Null if no node has a free pod slot.")]
     growth: Annotated[Growth | None, doc("For its workloads, while all others grow too. Null if none was grown.")]
-    growth_after_node_loss: Annotated[Growth | None, doc("The growth at which it still survives its worst node loss.")]
+    growth_after_node_loss: Annotated[
+        Growth | None, doc("The growth at which it survives a node loss, except pinned pods.")
+    ]
     growth_until_full: Annotated[
         int | None, doc("An estimate in percent, if workloads that reach a limit of their own just stop growing.")
     ]
@@ -98,6 +122,9 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     pods_without_requests: Annotated[int, doc("Its pods that request neither cpu nor memory.")] = 0
     pods_without_cpu_request: Annotated[int, doc("Its pods that request no cpu.")] = 0
     limits: Annotated[dict[str, Load], LIMITS_DOC] = {}
+    autoscaler_limit: Annotated[AutoscalerLimit | None, doc("Null if no autoscaler is known to grow it.")] = None
+    full_nodes: Annotated[list[FullNode], doc("The full nodes that its average hides, the fullest first.")] = []
+    role: Annotated[str, _ROLE] = ""
 
     @property
     def fullest(self) -> str:
@@ -113,27 +140,47 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
         )
 
     @property
+    def can_add_nodes(self) -> bool:
+        """Whether its autoscaler may still add a node."""
+        return self.autoscaler_limit is not None and self.autoscaler_limit.factor > 1
+
+    @property
+    def share_at_limit(self) -> float:
+        """The `load_share` with all nodes that its autoscaler may add."""
+        return self.load_share / (self.autoscaler_limit.factor if self.autoscaler_limit else 1)
+
+    @property
+    def movable_loss(self) -> PoolNodeLoss | None:
+        """The worst node loss for the pods that are not pinned."""
+        return self.node_loss and self.node_loss.of_movable_pods
+
+    @property
     def is_nearly_full(self) -> bool:
-        """Whether the pool has little usable room."""
-        if self.load_share >= _HIGH_SHARE:
+        """Whether the pool has little usable room, even at its limit."""
+        if self.share_at_limit >= HIGH_SHARE:
             return True
+        if self.can_add_nodes:
+            return False
         return self.room is not None and self.room.percent is not None and self.room.percent < _LITTLE_ROOM
 
     @property
     def needs_room(self) -> bool:
         """Whether the pool is about to run out. Gaps too small for its pods do not matter if nothing in it grows."""
-        return self.is_nearly_full and (self.growth is not None or self.load_share >= _HIGH_SHARE)
+        return self.is_nearly_full and (self.growth is not None or self.load_share >= HIGH_SHARE)
 
     @property
     def lacks_spare_node(self) -> bool:
-        """Whether the pool is too full to lose a node."""
-        return self.node_loss is not None and self.node_loss.lacks_capacity
+        """Whether the pool is too full to lose a node, and no autoscaler makes up for that."""
+        loss = self.movable_loss
+        return loss is not None and loss.lacks_capacity and not loss.survives_with_autoscaler
 
 
-def _urgency(pool: PoolOverview) -> tuple[bool, bool, float, int]:
-    """Rank a pool. Among those that are at most half full, the one that runs the most matters most."""
+def _urgency(pool: PoolOverview) -> tuple[float, ...]:
+    """Rank a pool. Among those that are at most half full, the closest limit matters most, and then the most load."""
     cpu = pool.resources["cpu"].requested if "cpu" in pool.resources else 0
-    return pool.needs_room, pool.lacks_spare_node, max(pool.load_share, 1 / 2), cpu
+    is_sized_for_its_pods = pool.is_nearly_full and not pool.needs_room
+    share = 0 if is_sized_for_its_pods else pool.share_at_limit
+    return pool.needs_room, pool.lacks_spare_node, max(share, 1 / 2), share * pool.can_add_nodes, cpu
 
 
 class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
@@ -152,6 +199,7 @@ class ComparedPool(ReportObject, frozen=True, kw_only=True):
     nodes_after: Annotated[int, doc("Its schedulable nodes at the later time.")]
     before: Annotated[dict[str, Load], _LOADS]
     after: Annotated[dict[str, Load], _LOADS]
+    role: Annotated[str, _ROLE] = ""
 
     @property
     def fullest(self) -> str:
@@ -160,11 +208,11 @@ class ComparedPool(ReportObject, frozen=True, kw_only=True):
 
     @property
     def most_changed(self) -> str:
-        """Among cpu, memory and the fullest resource, the one whose requested share has moved the most."""
+        """The fullest resource, unless the requested share of cpu or memory has moved much more."""
 
         def distance(resource: str) -> float:
             before, after = self.loads(resource)
-            return abs(after.share - before.share)
+            return abs(after.share - before.share) + _LARGE_MOVE * (resource == self.fullest)
 
         return max((self.fullest, *MAIN_RESOURCES), key=distance)
 
@@ -214,6 +262,8 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     pending_pods: Annotated[int, doc("The pods that are pending even without growth, except placeholders.")] = 0
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     unready_nodes: Annotated[list[str], doc("The nodes among `otherNodes` that are not ready.")] = []
+    namespace_share: Annotated[float | None, doc("Like `growingShare`, but of the requests in `namespace`.")] = None
+    set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
 
     @property
     def ranked_pools(self) -> list[PoolOverview]:

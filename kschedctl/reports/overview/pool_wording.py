@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import as_sentence, change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.overview.model import ComparedPool, Growth, PoolNodeLoss, PoolOverview, UsableRoom
+from kschedctl.reports.overview.model import ComparedPool, FullNode, Growth, PoolNodeLoss, PoolOverview, UsableRoom
+from kschedctl.reports.set_aside import full_names
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.utilization import PODS
-from kschedctl.whatif.growth.pools import ATTACHMENTS
+from kschedctl.whatif.growth.limits import AutoscalerLimit
+from kschedctl.whatif.growth.pools import ATTACHMENTS, HIGH_SHARE
 
 _MAX_ROOM_PERCENT: Final = 200
 """A higher figure says more about the few requests that a pool has than about its room."""
@@ -18,7 +22,7 @@ _MAX_ROOM_PERCENT: Final = 200
 
 def pool_name(pool: PoolOverview | ComparedPool) -> str:
     """Name a pool in a table."""
-    return pool.pool or UNNAMED_POOL
+    return pool.role or pool.pool or UNNAMED_POOL
 
 
 def growth_text(growth: Growth | None) -> str:
@@ -65,6 +69,16 @@ def room_text(room: UsableRoom | None) -> str:
     return amount if room.percent is None or room.percent > _MAX_ROOM_PERCENT else f"{amount} (+{room.percent}%)"
 
 
+def room_cell(pool: PoolOverview) -> str:
+    """Word a pool's usable room for a table. Today's nodes do not limit the growth of an autoscaled pool."""
+    room = pool.room
+    if room is None:
+        return ""
+    if not room.amount and pool.load_share < HIGH_SHARE:
+        return "small gaps"
+    return room_text(replace(room, resource=column_title(room.resource), percent=None) if pool.can_add_nodes else room)
+
+
 def largest_pod_text(pool: PoolOverview) -> str:
     """List the requests of the largest pod that fits."""
     if pool.largest_pod is None:
@@ -76,7 +90,8 @@ def fullness_clause(pool: PoolOverview, title: str) -> str:
     """Say how full a pool is, as in `pool general is 64% full (cpu)`."""
     if not pool.resources:
         return f"{title} reports no allocatable resources"
-    return f"{title} is {pool.resources[pool.fullest].share:.0%} full ({resource_title(pool.fullest)})"
+    text = f"{title} is {pool.resources[pool.fullest].share:.0%} full ({resource_title(pool.fullest)})"
+    return f"{text} {size_phrase(pool.autoscaler_limit)}" if pool.autoscaler_limit else text
 
 
 def room_clause(room: UsableRoom) -> str:
@@ -86,9 +101,11 @@ def room_clause(room: UsableRoom) -> str:
 
 def loss_clause(pool: PoolOverview) -> str:
     """Say whether a pool survives the loss of a node, as its predicate."""
-    loss = pool.node_loss
+    loss = pool.movable_loss
     if loss is None or loss.survives is None:
         return "could not be tested for a node loss"
+    if loss.survives and not loss.new_nodes and loss is not pool.node_loss:
+        return "survives a node loss except for pinned pods"
     if loss.new_nodes:
         return f"survives a node loss only if {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
     if loss.survives and pool.nodes == 1:
@@ -105,12 +122,14 @@ def loss_clause(pool: PoolOverview) -> str:
 
 def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
     """Sum up the worst node loss of a pool for a table."""
+    has_pinned_pods = bool(loss and loss.pinned)
+    loss = loss and loss.of_movable_pods
     if loss is None or loss.survives is None:
         return "unknown"
     if loss.new_nodes:
         return "needs new node"
     if loss.survives:
-        return "survives"
+        return "only pinned fail" if has_pinned_pods else "survives"
     if node_count == 1:
         return "no node left"
     return "lacks capacity" if loss.lacks_capacity else "pods can't move"
@@ -118,6 +137,7 @@ def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
 
 def loss_sentence(pool: str, loss: PoolNodeLoss | None, *, with_reason: bool = False) -> str:
     """Say what the worst node loss leaves pending, and what the autoscaler changes. Empty if nothing is pending."""
+    loss = loss and loss.of_movable_pods
     if loss is None or loss.first is None:
         return ""
     workloads = short_name(loss.first.workload)
@@ -146,10 +166,29 @@ def share_change_text(resource: str, pool: ComparedPool) -> str:
     return change_phrase(*(f"{load.share:.0%}" if load.allocatable else "none" for load in pool.loads(resource)))
 
 
-def limit_clause(pool: PoolOverview) -> str:
-    """Say how far the closest limit of its NodePool lets a pool grow."""
-    resource, limit = min(pool.limits.items(), key=lambda item: item[1].allocatable / item[1].requested)
-    maximum = amount_text(resource, limit.allocatable)
-    if limit.requested >= limit.allocatable:
-        return f"NodePool {pool.pool} has reached its limit of {maximum}"
-    return f"NodePool {pool.pool} may grow from {format_total(resource, limit.requested)} to {maximum}"
+def size_phrase(limit: AutoscalerLimit) -> str:
+    """Compare a pool's size with its limit, as in `with 2 of at most 10 nodes`."""
+    if limit.maximum is None:
+        return "with no size limit"
+    size, maximum = (format_total(limit.resource, amount) for amount in (limit.size, limit.maximum))
+    return f"with {size} of at most {maximum} {column_title(limit.resource)}"
+
+
+def limit_cell(pool: PoolOverview) -> str:
+    """Compare a pool's size with its limit for a table."""
+    limit = pool.autoscaler_limit
+    if limit is None:
+        return ""
+    if limit.maximum is None:
+        return "none"
+    size, maximum = (format_total(limit.resource, amount) for amount in (limit.size, limit.maximum))
+    return f"{size}/{maximum} {column_title(limit.resource)}"
+
+
+def full_node_sentence(node: FullNode) -> str:
+    """Say how full a node is, and what depends on it."""
+    free = amount_text(node.resource, max(node.load.allocatable - node.load.requested, 0))
+    return (
+        f"Node {node.node} is {node.load.share:.0%} full, with room for {free}. "
+        f"Its pods of {full_names(node.workloads)} cannot move to a node that is below {HIGH_SHARE:.0%}."
+    )

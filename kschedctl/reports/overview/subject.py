@@ -24,17 +24,20 @@ from kschedctl.reports.overview.model import (
     PoolOverview,
 )
 from kschedctl.reports.overview.pool_wording import (
+    amount_text,
+    column_title,
+    full_node_sentence,
     fullness_clause,
     largest_pod_text,
-    limit_clause,
     loss_clause,
     loss_sentence,
     pool_name,
     resource_title,
     room_clause,
 )
+from kschedctl.reports.set_aside import set_aside_sentences
 from kschedctl.whatif.changes.utilization import PODS
-from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE
+from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
 
 _IDLE_SHARE: Final = 0.3
 
@@ -64,20 +67,15 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         return ScreenSubject(result=text, question="how much more fits", failure=text)
     pool = _leading_pool(report)
     lead = _lead_clause(report, pool)
-    outlook = [f"{_title(report, pool)} {room_clause(pool.room)}, and {loss_clause(pool)}."] if pool.room else []
+    outlook = list(_outlook(report, pool))
     result = _pool_summary(report, pool)
     failure = f"{lead}, but not all new pods would run"
     evidence = list(_evidence(report, pool))
-    warnings = list(_uncounted_warnings(report))
+    warnings = [*_full_node_warnings(report), *_uncounted_warnings(report)]
     if not report.since:
         warnings += [*_pool_warnings(report, pool), *_warnings(report)]
     history = report.since and f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
-    # The question of --since is what has changed, even if no further growth fits.
-    first_statement = (
-        Statement(history)
-        if history and not report.changes and report.changes_fit and report.simulated_answer() == "no"
-        else None
-    )
+    first_statement = _first_statement(report, pool, history or "")
     if report.simulated_answer() != "yes":
         result = "No growth fits" if report.changes_fit else "The changes do not fit"
         failure = result
@@ -85,7 +83,7 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         result = history
         evidence = outlook
     elif report.namespace and report.growth:
-        evidence = [*_limit_evidence(report.growth), f"{result}."]
+        evidence = [*_limit_evidence(report, report.growth), f"{result}."]
         result = _growth_clause(report, report.growth)
     elif all(other.resources and other.load_share < _IDLE_SHARE for other in report.pools):
         result = _idle_clause(report)
@@ -93,6 +91,11 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
     if report.verdict == "no" or report.simulated_answer() != "yes":
         evidence = []
         warnings = [*outlook, *warnings]
+        if report.growth and report.changes_fit:
+            warnings.insert(0, f"Growth adds replicas to {_growing_text(report)}.")
+    elif report.verdict == "unknown":  # the evidence for a doubt must not displace the figures
+        warnings = [*evidence[:1], *warnings]
+        evidence = []
     return ScreenSubject(
         result=result,
         question="how much more fits",
@@ -103,10 +106,37 @@ def overview_subject(report: CapacityOverview) -> ScreenSubject:
         warnings=warnings,
         is_qualified=pool.is_nearly_full
         or bool(report.pending_pods or report.unready_nodes)
-        or _fails_node_loss(pool),
+        or _fails_node_loss(pool)
+        or any(other.full_nodes for other in report.pools),
         minor_doubts=VERSION_DOUBTS,
         steps=[] if report.fixes else list(_steps(report, pool)),
     )
+
+
+def _first_statement(report: CapacityOverview, pool: PoolOverview, history: str) -> Statement | None:
+    """Return what matters more than the workload that cannot grow: the answer to --since, or a pool's limit."""
+    if not report.changes_fit or report.simulated_answer() != "no":
+        return None
+    if history and not report.changes:
+        return Statement(history)
+    if pool.autoscaler_limit and any(fix.kinds == ["autoscale"] and fix.is_complete for fix in report.fixes):
+        autoscaler = pool.autoscaler_limit.autoscaler
+        fullness = fullness_clause(pool, _title(report, pool))
+        return Statement(f"{fullness}, so it grows only on new nodes from {autoscaler}")
+    return None
+
+
+def _outlook(report: CapacityOverview, pool: PoolOverview) -> Iterator[str]:
+    if pool.room:
+        place = " on today's nodes" if pool.can_add_nodes else ""
+        yield f"{_title(report, pool)} {room_clause(pool.room)}{place}, and {loss_clause(pool)}."
+    yield from _limit_outlook(pool)
+
+
+def _limit_outlook(pool: PoolOverview) -> Iterator[str]:
+    if (limit := pool.autoscaler_limit) and limit.maximum and pool.can_add_nodes:
+        maximum = amount_text(column_title(limit.resource), limit.maximum)
+        yield f"At its limit of {maximum}, it would be about {pool.share_at_limit:.0%} full."
 
 
 def _blocked_state(report: CapacityOverview, lead: str, entry: Blocked) -> str:
@@ -146,13 +176,14 @@ def _lead_clause(report: CapacityOverview, pool: PoolOverview) -> str:
     for trend in report.since.pools if report.since else ():
         resource = trend.fullest if pool.is_nearly_full or report.stops_growth(pool) else trend.most_changed
         before, after = (f"{load.share:.0%}" for load in trend.loads(resource))
-        if trend.pool == pool.pool and trend.nodes_before and before != after:
+        if trend.pool == pool.pool and trend.nodes_before and (before != after or pool.nodes != trend.nodes_before):
             nodes = (
                 f" on {plural(pool.nodes, 'node')} instead of {trend.nodes_before}"
                 if pool.nodes != trend.nodes_before
                 else ""
             )
-            return f"{title} went from {before} to {after} full ({resource_title(resource)}){nodes}"
+            change = f"is still {after}" if before == after else f"went from {before} to {after}"
+            return f"{title} {change} full ({resource_title(resource)}){nodes}"
     return fullness_clause(pool, title)
 
 
@@ -166,8 +197,8 @@ def _idle_clause(report: CapacityOverview) -> str:
 
 
 def _title(report: CapacityOverview, pool: PoolOverview) -> str:
-    if pool.pool:
-        return f"Pool {pool.pool}"
+    if pool.pool or (pool.role and report.pools[1:]):
+        return f"Pool {pool_name(pool)}"
     return "The pool of unlabeled nodes" if report.pools[1:] else "The cluster"
 
 
@@ -177,6 +208,8 @@ def _pool_summary(report: CapacityOverview, pool: PoolOverview) -> str:
         return fullness
     if pool.node_loss and pool.node_loss.doubt:  # a warning says what is missing
         return f"{fullness}, and {room_clause(pool.room)}"
+    if pool.can_add_nodes:
+        return f"{fullness}, and {loss_clause(pool)}"
     return f"{fullness}, {room_clause(pool.room)}, and {loss_clause(pool)}"
 
 
@@ -185,67 +218,93 @@ def _fails_node_loss(pool: PoolOverview) -> bool:
 
 
 def _loss_doubt(report: CapacityOverview) -> Caveat | None:
-    return next(filter(None, (pool.node_loss.doubt for pool in report.ranked_pools if pool.node_loss)), None)
+    return next(filter(None, (pool.movable_loss.doubt for pool in report.ranked_pools if pool.movable_loss)), None)
 
 
 def _pool_warnings(report: CapacityOverview, leading: PoolOverview) -> Iterator[str]:
-    """Say how far Karpenter may grow the leading pool, and name one more pool that is about to run out."""
-    if leading.limits:
-        yield as_sentence(limit_clause(leading))
+    """Name the pools that their autoscaler fails to grow, and one more pool that is about to run out."""
+    failing = [pool_name(pool) for pool in report.pools if pool.autoscaler_limit and pool.autoscaler_limit.failing]
+    if failing:
+        yield f"The autoscaler reports a failure for pool {format_names(failing)}, so it may not reach its limit."
     others = [pool for pool in report.ranked_pools if pool is not leading and pool.needs_room]
     for pool in others[:1]:
-        fullness = fullness_clause(pool, _title(report, pool))
-        yield f"{fullness}, and {limit_clause(pool)}." if pool.limits else f"{fullness}."
+        yield f"{fullness_clause(pool, _title(report, pool))}."
+
+
+def _full_node_warnings(report: CapacityOverview) -> Iterator[str]:
+    nodes = sorted((node for pool in report.pools for node in pool.full_nodes), key=lambda node: -node.load.share)
+    yield from map(full_node_sentence, nodes[:1])
+    if nodes[1:]:
+        yield f"Nor can some pods on {format_names([node.node for node in nodes[1:]], 2)}."
 
 
 def _evidence(report: CapacityOverview, pool: PoolOverview) -> Iterator[str]:
+    sentences = list(_limit_outlook(pool))
     # That a few small workloads could grow manifold says nothing about the cluster.
     is_limited = report.growth is not None and report.growth.limit is not None and (report.growth.percent or 0) <= 100
     if report.growth is not None and (is_limited or report.growing_share >= MIN_GROWING_SHARE):
-        yield " ".join([f"{_growth_clause(report, report.growth)}.", *_limit_evidence(report.growth)])
+        sentences += [f"{_growth_clause(report, report.growth)}.", *_limit_evidence(report, report.growth)]
+    if sentences:  # as one, since a full screen keeps only the first
+        yield " ".join(sentences)
     if pool.largest_pod:
         place = f" in {pool_name(pool)}" if report.pools[1:] else ""
         yield f"The largest pod that fits{place} requests {largest_pod_text(pool)}."
 
 
+def _growing_text(report: CapacityOverview) -> str:
+    workloads = plural(report.growing_workloads, "workload")
+    share = report.namespace_share if report.namespace else report.growing_share
+    if share is not None:
+        workloads += f" with {share_text(share)}"
+    return f"{workloads} in namespace {report.namespace}" if report.namespace else workloads
+
+
 def _growth_clause(report: CapacityOverview, growth: Growth) -> str:
     """Say how far the replicas can grow, and how much of the cluster that is about."""
-    workloads = plural(report.growing_workloads, "workload")
-    if report.namespace:
-        workloads += f" in namespace {report.namespace}"
-    elif report.growing_share < 1:
-        only = "only " if report.growing_share < MIN_GROWING_SHARE else ""
-        workloads += f" with {only}{report.growing_share:.0%} of the requested cpu"
-    nodes = f" on {plural(growth.new_nodes, 'more node')}" if growth.new_nodes else ""
-    return f"The replicas of {workloads} can grow {'' if growth.limit else 'at least '}{growth.percent}%{nodes}"
+    nodes = " on today's nodes" if any(pool.can_add_nodes for pool in report.pools) else ""
+    if growth.new_nodes:
+        nodes = f" on {plural(growth.new_nodes, 'more node')}"
+    extent = f"{'' if growth.limit else 'at least '}{growth.percent}%"
+    return f"The replicas of {_growing_text(report)} can grow {extent}{nodes}"
 
 
-def _limit_evidence(growth: Growth) -> Iterator[str]:
-    if limit := growth.limit:
-        reason = limit.first.cause.reason or limit.fact
-        verb = "may be" if limit.depends_on_order else "is"
-        yield as_sentence(f"then {short_name(limit.first.workload)} {verb} blocked: {reason}")
+def _limit_evidence(report: CapacityOverview, growth: Growth) -> Iterator[str]:
+    """Say what ends the growth. If that is one workload's own limit, also say when a pool runs out."""
+    if (limit := growth.limit) is None:
+        return
+    reason = limit.first.cause.reason or limit.fact
+    verb = "may be" if limit.depends_on_order else "is"
+    yield as_sentence(f"then {short_name(limit.first.workload)} {verb} blocked: {reason}")
+    full = [(pool.growth_until_full, pool_name(pool)) for pool in report.pools if pool.growth_until_full is not None]
+    percent, name = min(full, default=(0, ""))
+    is_telling = limit.first.cause.type not in SHORTAGES and report.growing_share >= MIN_GROWING_SHARE
+    if is_telling and percent > limit.percent:
+        place = f"pool {name}" if report.pools[1:] else "the nodes"
+        yield f"Workloads without such a limit fill {place} at about {percent}% growth."
 
 
 def _uncounted_warnings(report: CapacityOverview) -> Iterator[str]:
     if unready := report.unready_nodes:
         noun, verb = ("Node", "is") if len(unready) == 1 else ("Nodes", "are")
         yield f"{noun} {format_names(unready, 2)} {verb} not ready, and not counted."
-    if report.pending_pods and report.changes_fit:
-        verb = "is" if report.pending_pods == 1 else "are"
-        yield f"{plural(report.pending_pods, 'pod')} {verb} already pending, and not counted."
+    set_aside = report.set_aside
+    if (count := report.pending_pods - len(set_aside.pending)) > 0 and report.changes_fit:
+        yield f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} already pending, and not counted."
+    yield from set_aside_sentences(replace(set_aside, stores=[]) if report.since else set_aside)
 
 
 def _warnings(report: CapacityOverview) -> Iterator[str]:
     """Name the first node loss that fails, and the pods that make the pools look fuller or emptier than they are."""
     if doubt := _loss_doubt(report):
         yield as_sentence(f"the result of a node loss is unknown, because {doubt.reason}")
-    failing = filter(_fails_node_loss, report.ranked_pools)
+    failing = (pool for pool in report.ranked_pools if pool.movable_loss and pool.movable_loss.first)
     has_other_nodes = sum(pool.nodes for pool in report.pools) > 1
     if report.verdict != "no" and has_other_nodes and (pool := next(failing, None)):
-        is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
+        is_rescued = pool.movable_loss is not None and pool.movable_loss.survives_with_autoscaler
         yield loss_sentence(
-            pool.pool, pool.node_loss, with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1)
+            pool.role or pool.pool,
+            pool.node_loss,
+            with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1),
         )
     if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
         yield f"The requests of {plural(count, 'placeholder pod')} count as room."
@@ -262,12 +321,12 @@ def _steps(report: CapacityOverview, pool: PoolOverview) -> Iterator[NextStep]:
     """Ask for something only if the cluster needs it today."""
     command = partial(follow_up_command, cluster=report.cluster, has_changes=bool(report.changes))
     limit = report.growth.limit if report.growth else None
-    is_rescued = pool.node_loss is not None and pool.node_loss.survives_with_autoscaler
+    lacks_nodes = pool.needs_room or (report.simulated_answer() == "no" and not pool.can_add_nodes)
     if not report.changes_fit or report.pending_pods:
         yield NextStep.untested("List the pods that do not fit", command(["simulate"]))
-    elif pool.lacks_spare_node and not is_rescued and report.verdict != "no":
+    elif pool.lacks_spare_node and report.verdict != "no":
         yield NextStep.untested("List the workloads at risk, and their fixes", command(["check"]))
-    elif limit and limit.first.cause.type in SHORTAGES and (pool.is_nearly_full or report.simulated_answer() == "no"):
+    elif limit and limit.first.cause.type in SHORTAGES and lacks_nodes:
         selection = f"namespace/{report.namespace}=" if report.namespace else ""
         growth = ["--grow", f"{selection}{limit.percent}%"]
         yield NextStep.untested("If you need more growth, find the nodes", command(["plan"], further_changes=growth))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
@@ -23,6 +23,7 @@ from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unsch
 from kschedctl.workloads.controllers import is_recreated
 
 UNNAMED_POOL: Final = "<none>"
+_ROLE_PREFIX: Final = "node-role.kubernetes.io/"
 _UNNAMED_POOL_ALIASES: Final = ("all nodes", "(no pool label)", "none")
 
 
@@ -38,6 +39,7 @@ def pool_members(api_state: ApiState, name: str) -> list[Node]:
     if name in pools:
         return pools[name]
     parts = dict(_pool_parts(nodes, lambda node: api_state.pods_on([node.name])))
+    name = next((part or UNNAMED_POOL for part, role in pool_roles(parts).items() if role == name), name)
     parts.pop("", None)
     in_parts = {node.name for members in parts.values() for node in members}
     workers = [node for node in unnamed if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
@@ -49,6 +51,19 @@ def pool_members(api_state: ApiState, name: str) -> list[Node]:
         hint = f"The pools are {format_names(sorted(pools), 8)}." if pools else "The cluster has no nodes."
         raise UsageError(f"node pool {name!r} not found", hint=did_you_mean(name, sorted(pools)) or hint)
     return members
+
+
+def pool_roles(pools: Mapping[str, Sequence[Node]]) -> dict[str, str]:
+    """Return the node role that can stand for each pool without a label: one that only its nodes have, and all do."""
+    labeled = ((key, node) for nodes in pools.values() for node in nodes for key in node.metadata.labels)
+    holders = group_pairs((key, node) for key, node in labeled if key.startswith(_ROLE_PREFIX))
+    return {
+        name: role
+        for key in sorted(holders.keys() - CONTROL_PLANE_ROLES)
+        if (role := key.removeprefix(_ROLE_PREFIX)) not in pools
+        for name, nodes in pools.items()
+        if holders[key] == nodes and not pool_or_instance_type(nodes[0])
+    }
 
 
 def _group_members(nodes: list[Node], name: str) -> list[Node]:

@@ -22,7 +22,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.pool_names import pool_rows
+from kschedctl.whatif.changes.pool_names import pool_roles, pool_rows
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -45,6 +45,7 @@ class MeasuredPool(Struct, frozen=True):
         workloads: The total requests and the pod count of each workload on them.
         usage: See `pool_usage`.
         placeholders: The workloads whose pods only reserve capacity.
+        role: The node role that stands for the name, if the nodes have no pool label.
     """
 
     name: str
@@ -52,6 +53,7 @@ class MeasuredPool(Struct, frozen=True):
     workloads: Mapping[WorkloadKey, Counter[str]]
     usage: Mapping[str, ResourceUsage] = {}
     placeholders: frozenset[WorkloadKey] = frozenset()
+    role: str = ""
 
     @property
     def load(self) -> dict[WorkloadKey, Counter[str]]:
@@ -73,7 +75,9 @@ def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
         {PODS: 1, **dict(zip(cluster.resources.names, amounts, strict=True))}
         for amounts in cluster.pods.classes.requests.tolist()
     ]
-    for name, rows in pool_rows(cluster):
+    rows_by_pool = pool_rows(cluster)
+    roles = pool_roles({name: [cluster.nodes.objects[row] for row in rows] for name, rows in rows_by_pool})
+    for name, rows in rows_by_pool:
         workloads: dict[WorkloadKey, Counter[str]] = {}
         placeholders = set()
         for record in (cluster.pods.records[pod] for row in rows for pod in cluster.usage.pods[row]):
@@ -82,7 +86,8 @@ def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
             if is_placeholder(record.pod.spec):
                 placeholders.add(key)
         nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
-        pools.append(MeasuredPool(name, nodes, workloads, pool_usage(cluster, nodes), frozenset(placeholders)))
+        usage = pool_usage(cluster, nodes)
+        pools.append(MeasuredPool(name, nodes, workloads, usage, frozenset(placeholders), roles.get(name, "")))
     return pools
 
 

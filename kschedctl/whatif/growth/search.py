@@ -56,7 +56,7 @@ class _Scope(Struct, frozen=True, cache_hash=True):
 
     Attributes:
         workloads: The workloads that must get their pods.
-        lost_nodes: The nodes whose loss, one at a time, must leave no pod pending. The likely worst comes first.
+        lost_nodes: The nodes whose loss, one at a time, may leave only pinned pods pending, the likely worst first.
     """
 
     workloads: frozenset[WorkloadKey]
@@ -143,6 +143,7 @@ class GrowthSearch(Generic[T]):
         self._simulators = {0: self.simulator}
         self._spare_cycles = _CYCLES_FOR_CONFIRMATION
         self._first_leap = 0
+        self._max_percent = MAX_GROWTH
         self._stopped_at: dict[WorkloadKey, int] = {}
         self._estimates: dict[_Scope, GrowthRange[T]] = {}
         self._full_pools: dict[str, FullPool] = {}
@@ -157,12 +158,17 @@ class GrowthSearch(Generic[T]):
         surviving: Container[str],
         check: Callable[[GrowthTrial], None],
         observer: Observer = SILENT,
+        *,
+        only_first_step: bool = False,
     ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
         """Return the growth of all workloads, and by pool.
 
         The `surviving` pools are known to survive a node loss today. `check` gets the trials that may rest on
-        assumptions.
+        assumptions. `only_first_step` shows just whether any growth fits, which is enough to verify a fix.
         """
+        if only_first_step:
+            self._max_percent = _STEP
+            pools = []
         everything = _Scope(frozenset(workload.key for workload in self.workloads))
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
         self._observer = observer
@@ -211,7 +217,8 @@ class GrowthSearch(Generic[T]):
             self._first_leap = self._leap(cluster, pools, check)
             previous = self._first_leap
             added_count = self._added_pods(previous)
-            for percent in (step for step in _steps() if step > self._first_leap or not self._first_leap):
+            steps = (step for step in _steps() if step <= self._max_percent)
+            for percent in (step for step in steps if step > self._first_leap or not self._first_leap):
                 growing = [workload for workload in self.workloads if workload.key not in self._stopped_at]
                 scaled = (own for own in growing if own.replicas_at(percent) > own.replicas_at(previous))
                 if percent and (not growing or (percent > 100 and added_count > _MAX_PODS_BEYOND_DOUBLING)):
@@ -244,7 +251,7 @@ class GrowthSearch(Generic[T]):
 
     def _growth_by_totals(self, pools: Sequence[MeasuredPool]) -> int:
         """Return the last step up to 100% at which the requests add up, in each set of pools that share workloads."""
-        percent = 100
+        percent = min(100, self._max_percent)
         for pool in pools:
             keys = {workload.key for workload in self.workloads}.intersection(pool.workloads)
             peers = [peer for peer in pools if not keys.isdisjoint(peer.workloads)]
@@ -416,7 +423,7 @@ class GrowthSearch(Generic[T]):
                 continue
             with trial.simulator.fork() as fork:
                 result = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
-                if keys := harmed_workloads(result):
+                if keys := harmed_workloads(result, except_pinned_to=[node]):
                     self._fatal_nodes.add(node)
                     return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
         return None

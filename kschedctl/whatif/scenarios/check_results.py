@@ -16,6 +16,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
+from kschedctl.whatif.growth.usable_nodes import MissingRoom
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
@@ -97,6 +98,22 @@ def limited(violations: Sequence[Violation], max_count: int | None, noun: str) -
     return (*violations[:max_count], Violation(omitted_text, cause=OMITTED))
 
 
+class GrowthExtent(Struct, frozen=True):
+    """How much of the selected load a growth in replicas covers.
+
+    Attributes:
+        selections: The selected workloads, as the scenario has them. Empty for all.
+        share: The fraction of the selected cpu requests whose replicas grow.
+        stores: The stores that lack the volumes to grow.
+        missing_room: What keeps the other selected requests from growing as much. None if the replicas do not fit.
+    """
+
+    selections: list[str]
+    share: float
+    stores: Sequence[WorkloadKey]
+    missing_room: MissingRoom | None
+
+
 class ExpectationResult(Struct, frozen=True):
     """The result of one expectation.
 
@@ -114,6 +131,9 @@ class ExpectationResult(Struct, frozen=True):
         workload: The workload that it is about, if it is about one.
         grown: The growth that it simulated, which has caveats of its own.
         drained_pods: The pods on the nodes of the first drain that blocks their workload.
+        extent: What its growth covers, and what it leaves out.
+        pinned: The workloads whose pinned pods it leaves out.
+        pinned_obstacles: The workloads whose pinned pods fail it.
     """
 
     rule: ExpectationRule
@@ -129,6 +149,9 @@ class ExpectationResult(Struct, frozen=True):
     workload: WorkloadKey | None = None
     grown: GrowthTrial | None = None
     drained_pods: tuple[PodOnDrainedNode, ...] = ()
+    extent: GrowthExtent | None = None
+    pinned: tuple[WorkloadKey, ...] = ()
+    pinned_obstacles: tuple[WorkloadKey, ...] = ()
 
     @property
     def passed(self) -> bool:

@@ -2,25 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import filterfalse
 from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.phrases import plural
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
-from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.changes.growth import Grow, is_fixed_store, stores_without_disks
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
+from kschedctl.whatif.growth.pools import grown_share, pools_of
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
+from kschedctl.whatif.growth.usable_nodes import UsableNodes
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation, limited
+from kschedctl.whatif.scenarios.check_results import (
+    ExpectationResult,
+    ExpectationRule,
+    GrowthExtent,
+    Violation,
+    limited,
+)
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads.workload import workload_key
 
 
 def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[ExpectationResult]:
@@ -41,6 +52,26 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
         limited(violations, context.max_findings, "workload"),
         tight_trials=tightest([(slack_of(trial.simulator), question)]),
         grown=trial,
+        extent=_extent(changes, context.result, trial),
+    )
+
+
+def _extent(changes: Sequence[Grow], before: SimulationResult, trial: GrowthTrial) -> GrowthExtent:
+    state = before.api_state
+    ascending = sorted(changes, key=lambda change: change.percent)
+    percents = {key: change.percent for change in ascending for key in change.scope(state)}
+    stores = {
+        key for change in changes for key in stores_without_disks(state, change.percent, change.selection(state))
+    }
+    exempt = {*trial.workloads, *stores, *map(workload_key, filter(is_fixed_store, state.all(StatefulSet)))}
+    others = {key: percent for key, percent in percents.items() if key not in exempt}
+    nodes = UsableNodes(trial.simulator, pools_of(trial.session.cluster, trial.api_state))
+    selections = [change.workloads for change in changes]
+    return GrowthExtent(
+        selections if all(selections) else [],
+        grown_share(pools_of(before.session.cluster, state), trial.workloads, percents),
+        sorted(stores),
+        nodes.missing_room(others) if trial.succeeds else None,
     )
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
+from kschedctl.whatif.beyond_help import pinned_workloads
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
@@ -21,12 +22,13 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.workloads import WorkloadKey
 
 
-def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
-    failed_node_count, failed_zone_count, fail_mode = expectation
+def _check(expectation: tuple[int, int, FailMode, bool], context: CheckContext) -> Iterator[ExpectationResult]:
+    failed_node_count, failed_zone_count, fail_mode, except_pinned = expectation
+    tolerance = FailureTolerance(mode=fail_mode, except_pinned=except_pinned)
     if failed_node_count:
-        yield _check_survival(FailureTolerance(nodes=failed_node_count, mode=fail_mode), context)
+        yield _check_survival(replace(tolerance, nodes=failed_node_count), context)
     if failed_zone_count:
-        yield _check_survival(FailureTolerance(zones=failed_zone_count, mode=fail_mode), context)
+        yield _check_survival(replace(tolerance, zones=failed_zone_count), context)
 
 
 def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> ExpectationResult:
@@ -36,6 +38,8 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     # The title names a JUnit test case, whose history a new wording would cut off.
     assumption = "Node objects deleted" if tolerance.mode is FailMode.GONE else "nodes unreachable"
     title = f"survives the loss of {loss_text} ({assumption})"
+    if tolerance.except_pinned:
+        title += ", except for pinned pods"
     survived: list[FatalFailure] = []
     on_survived = survived.append if context.result.spec.measures_slack else None
     fatal_failures = tolerance.fatal_failures(context.result.simulator, context.observer, context.workers, on_survived)
@@ -49,9 +53,17 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     ]
     if max_failures and len(failures) > max_failures:
         violations.append(Violation(f"more than {max_failures} failures leave pods unscheduled", cause=OMITTED))
-    tight_trials = tolerance.tight_trials(survived)
+    state = context.result.api_state
+    pinned = pinned_workloads(state, to_zones=bool(tolerance.zones)) if tolerance.except_pinned else ()
+    obstacles = {pod.workload for failure in failures for pod in failure.pending if failure.pins(pod, state)}
     return ExpectationResult(
-        ExpectationRule.SURVIVES, title, ("survives", unit.value), tuple(violations), tight_trials=tight_trials
+        ExpectationRule.SURVIVES,
+        title,
+        ("survives", unit.value),
+        tuple(violations),
+        tight_trials=tolerance.tight_trials(survived),
+        pinned=tuple(sorted(pinned)),
+        pinned_obstacles=tuple(sorted(obstacles)),
     )
 
 
@@ -82,7 +94,9 @@ def _failure_finding(
     )
 
 
-SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](
+_NODES: Final = integer_schema(1, 2, "The number of nodes that fail at once.")
+
+SURVIVES: Final = ExpectationType[tuple[int, int, FailMode, bool]](
     rule="survives",
     failure="a node or zone failure leaves pods unscheduled",
     key="survives",
@@ -90,11 +104,21 @@ SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](
     schema=object_schema(
         min_properties=1,
         description="Every replacement pod must be scheduled after any node or zone failure of this size.",
-        nodes=integer_schema(1, 2, "The number of nodes that fail at once."),
+        nodes=_NODES,
         zones=integer_schema(1, 2, "The number of zones that fail at once."),
+        exceptPinned={"type": "boolean", "description": "Leave out pods that are pinned to the lost node or zone."},
+    )
+    | {
+        "if": {"required": ["exceptPinned"], "maxProperties": 1},
+        "then": {"required": ["nodes"], "properties": {"nodes": _NODES}},
+    },
+    parse=lambda value, context: (
+        value.get("nodes", 0),
+        value.get("zones", 0),
+        context.fail_mode,
+        value.get("exceptPinned", False),
     ),
-    parse=lambda value, context: (value.get("nodes", 0), value.get("zones", 0), context.fail_mode),
     check=_check,
-    attributes=("survives_nodes", "survives_zones", "fail_mode"),
+    attributes=("survives_nodes", "survives_zones", "fail_mode", "except_pinned"),
     order=70,
 )

@@ -104,6 +104,7 @@ class Expectations(Struct, frozen=True):
         is_fail_mode_assumed: Whether the scenario left `fail_mode` open.
         counts_own_pending: Whether `schedulable` covers its pods that were pending before, despite `ignorePending`.
         growth: The growth that must fit afterward.
+        except_pinned: Whether `survives` lets pods stay pending that are pinned to what is lost.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -126,6 +127,7 @@ class Expectations(Struct, frozen=True):
     is_fail_mode_assumed: bool = False
     counts_own_pending: bool = False
     growth: tuple[Grow, ...] = ()
+    except_pinned: bool = False
 
     @property
     def evicts_pods(self) -> bool:
