@@ -134,7 +134,7 @@ def _overview(
         growth=growth_report(growth) if growth else None,
         pools=[
             pool_report(
-                simulator, pool, by_pool.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
+                settled, pool, by_pool.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
             )
             for pool in pools
         ],

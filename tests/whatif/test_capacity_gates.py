@@ -197,3 +197,15 @@ def test_node_role_stands_for_a_pool_without_a_label():
 
     assert (measured["pool"], measured["role"]) == ("", "worker")
     assert Case("plan --replace-pool worker=3", cluster).report()["verdict"] != "no"
+
+
+def test_simulated_growth_states_its_share():
+    report = Case("simulate --grow 10%", [*pool("ab"), *TINY, *singles(30)]).report()
+
+    assert [kind for note, kind in report["noteKinds"].items() if "25%" in note] == ["growth"]
+
+
+def test_pods_that_nothing_replaces_are_counted():
+    bare = patched(app("shell", "a")[-1], metadata={"ownerReferences": None})
+
+    assert Case("capacity", [*pool("ab"), *TINY, bare]).report()["pools"][0]["podsWithoutController"] == 1

@@ -115,7 +115,7 @@ def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
             scope = f" of {format_names(growth.selections)}" if growth.selections else ""
             yield f"Replicas grew in workloads with {share_text(growth.share)}{scope}."
             if growth.all_requests_fit and growth.share < 1:
-                yield "Free capacity covers as much growth of the rest, apart from DaemonSets and fixed-size stores."
+                yield "The other requests have room to grow as much, apart from DaemonSets and fixed-size stores."
         yield from set_aside_sentences(expectation.set_aside, "node or zone")
     failed = (expectation for expectation in scenario.expectations if not expectation.passed)
     if pinned := list(dict.fromkeys(workload for expectation in failed for workload in expectation.pinned_obstacles)):

@@ -22,7 +22,6 @@ from kschedctl.reports.overview.model import (
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.limits import autoscaler_limit
 from kschedctl.whatif.growth.pools import (
@@ -65,7 +64,7 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
 
 
 def pool_report(
-    simulator: Simulator,
+    settled: SimulationResult,
     pool: MeasuredPool,
     growth: PoolGrowth[BlockedWorkload] | None,
     node_loss: PoolNodeLoss | None,
@@ -73,7 +72,7 @@ def pool_report(
     crowded: Iterable[CrowdedNode],
 ) -> PoolOverview:
     """Describe one pool. It was measured with its placeholder pods, which have since left the cluster."""
-    cluster = simulator.session.cluster
+    cluster = settled.session.cluster
     usage = pool.usage
     remaining = pool_usage(cluster, pool.nodes)
     freed = {name: usage[name].requested - amounts.requested for name, amounts in remaining.items()}
@@ -98,8 +97,9 @@ def pool_report(
         pods_without_requests=sum(not amounts.get("memory") for amounts in without_cpu),
         pods_without_cpu_request=len(without_cpu),
         limits=loads_of(node_pool_limits(cluster, pool.nodes)),
-        autoscaler_limit=autoscaler_limit(simulator.api_state, pool.nodes),
+        autoscaler_limit=autoscaler_limit(settled.api_state, pool.nodes),
         full_nodes=list(map(_full_node, crowded)),
+        pods_without_controller=sum(record.pod_class.controller is None for record in pods_on(cluster, pool.nodes)),
         role=pool.role,
     )
 

@@ -123,6 +123,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     pods_without_cpu_request: Annotated[int, doc("Its pods that request no cpu.")] = 0
     limits: Annotated[dict[str, Load], LIMITS_DOC] = {}
     autoscaler_limit: Annotated[AutoscalerLimit | None, doc("Null if no autoscaler is known to grow it.")] = None
+    pods_without_controller: Annotated[int, doc("Its pods that nothing replaces, which `nodeLoss` leaves out.")] = 0
     full_nodes: Annotated[list[FullNode], doc("The full nodes that its average hides, the fullest first.")] = []
     role: Annotated[str, _ROLE] = ""
 

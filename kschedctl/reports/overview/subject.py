@@ -280,7 +280,7 @@ def _limit_evidence(report: CapacityOverview, growth: Growth) -> Iterator[str]:
     is_telling = limit.first.cause.type not in SHORTAGES and report.growing_share >= MIN_GROWING_SHARE
     if is_telling and percent > limit.percent:
         place = f"pool {name}" if report.pools[1:] else "the nodes"
-        yield f"Workloads without such a limit fill {place} at about {percent}% growth."
+        yield f"If blocked workloads stop there, the others fill {place} at about {percent}% growth."
 
 
 def _uncounted_warnings(report: CapacityOverview) -> Iterator[str]:
@@ -306,6 +306,8 @@ def _warnings(report: CapacityOverview) -> Iterator[str]:
             pool.node_loss,
             with_reason=not (is_rescued or pool.lacks_spare_node or pool.nodes == 1),
         )
+    if count := sum(pool.pods_without_controller for pool in report.pools):
+        yield f"{plural(count, 'pod')} without a controller would not be replaced after a node loss."
     if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
         yield f"The requests of {plural(count, 'placeholder pod')} count as room."
     if without_cpu := sum(pool.pods_without_cpu_request for pool in report.pools):

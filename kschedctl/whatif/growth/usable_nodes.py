@@ -109,15 +109,15 @@ class UsableNodes:
         self, percents: Mapping[WorkloadKey, float]
     ) -> Iterator[tuple[tuple[str, tuple[float, ...], str], WorkloadKey]]:
         """Yield the mask key, added requests and pool of each pod. One on a cordoned node grows where it can move."""
-        pool_by_node = {node: pool.name for pool in self._pools for node in pool.nodes}
+        pool_by_node = {node: pool for pool in self._pools for node in pool.nodes}
         for node in filterfalse(is_tainted_control_plane, self._api_state.nodes):
             pool = pool_by_node.get(node.name)
             for key, pod, requests in self._load_on(node.name):
                 if not (percent := percents.get(key)):
                     continue
-                if (mask_key := self._mask_key(pod, node.name) or pool) is not None:
+                if (mask_key := self._mask_key(pod, node.name) or (pool.name if pool else None)) is not None:
                     added = tuple(requests.get(name, 0) * percent / 100 for name in self._resources)
-                    yield (mask_key, added, pool or ""), key
+                    yield (mask_key, added, (pool.role or pool.name) if pool else ""), key
 
     def _capacity_of_new_nodes(self) -> NDArray[np.float64]:
         """Spread what autoscalers may still add over the present nodes, if new nodes count."""
@@ -140,10 +140,11 @@ class UsableNodes:
 
     def _mask_key(self, pod: Pod, host: str) -> str | None:
         """Return the key of a pod's own nodes in `_masks`, or None if it can only stay on its `host`."""
-        if is_pinned(pod, host, self._api_state):
-            return None
         demands = node_demands(pod, self._api_state.find)
-        key = repr((pod.spec.node_selector, pod.spec.tolerations, demands.affinities, demands.extended_resources))
+        selection = (pod.spec.node_selector, demands.pinned_node, demands.affinities)
+        key = repr((selection, pod.spec.tolerations, demands.extended_resources))
         if key not in self._masks:
+            if is_pinned(pod, host, self._api_state):
+                return None
             self._masks[key] = np.array([demands.is_own(node) for node in self._nodes])
         return key if self._masks[key].any() else None
