@@ -126,8 +126,6 @@ def _cause_table(report: Check, groups: Sequence[Sequence[WorkloadRisk]]) -> Tab
     def cells(risks: Sequence[WorkloadRisk]) -> tuple[str, str, str]:
         worst = risks[0]
         cause = sentences.short_cause(worst, report.groups[worst.group])
-        if not groups[1:]:  # one row has the space for all of it
-            cause = worst.cause.reason or cause
         return sentences.EFFECT_LABELS[worst.effect], sentences.DISRUPTION_LABELS[worst.event], cause
 
     rows = []

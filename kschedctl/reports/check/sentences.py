@@ -60,7 +60,7 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
 }
 _SHORT_CAUSE_WIDTH: Final = 44
 _LONG_NAME: Final = re.compile(r"(\S{16})\S{16,}")
-"""Such a name would leave no room for what is wrong with its object."""
+"""Such a name fills a short cause by itself, so the name is cut and the cause gets more rows."""
 _ORDERS: Final = {"certain": "", "likely": ", in most simulated runs", "possible": ", in a few simulated runs"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
@@ -216,8 +216,9 @@ def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
         paths = (split_pointer(setting.path) for setting in risk.cause.settings)
         resources = (path[-1] for path in paths if list(path[-2:-1]) in (["requests"], ["allocatable"]))
         text = f"not enough {next(resources, 'capacity')}"
-    text = _LONG_NAME.sub(r"\1…", text)
-    return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, _SHORT_CAUSE_WIDTH, placeholder="…")
+    text, long_names = _LONG_NAME.subn(r"\1…", text)
+    width = _SHORT_CAUSE_WIDTH * (4 if long_names else 1)
+    return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, width, placeholder="…")
 
 
 def status(risk: WorkloadRisk) -> str:
