@@ -17,10 +17,12 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.questions import Advice, failures_of_checks
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.failure_tolerance import FatalFailure
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -161,7 +163,15 @@ def _disruption_simulations(
             disruption = Disruption(DisruptionKind.DRAIN, names)
         else:
             disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
-        yield FailedSimulation(Question(disruption.after_changes))
+        simulation = FailedSimulation(Question(disruption.after_changes))
+        if violation.failed and expectations.except_pinned:
+            failure = FatalFailure(names, (), nodes=tuple(disruption.nodes(result.simulator)))
+            simulation = replace(simulation, counts=partial(_is_movable, failure, result))
+        yield simulation
+
+
+def _is_movable(failure: FatalFailure, result: SimulationResult, pod: TrackedPod) -> bool:
+    return not failure.pins(pod, result.api_state)
 
 
 def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:
