@@ -13,6 +13,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -78,6 +79,9 @@ class Kubelet:
         node_row = cluster.row_of(pod.pod.node_name)
         if node_row is None:
             return KubeletRejection("NodeNotFound", f"node {pod.pod.node_name} is not in the cluster")
+        # The pod tolerates that node's taint for five minutes, but no kubelet is there to start it.
+        if any(taint.key == UNREACHABLE_TAINT for taint in cluster.nodes.objects[node_row].spec.taints):
+            return KubeletRejection("NodeLost", f"node {pod.pod.node_name} is unreachable")
         return next(self._rejections(pod, cluster, node_row), None)
 
     def _rejections(self, pod: PodRecord, cluster: ClusterState, node_row: int) -> Iterator[KubeletRejection]:

@@ -30,6 +30,9 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
         if status == "NodeNotFound":
             reason = f"spec.nodeName ties it to node {self._node_name}, which does not exist"
             return Wording(reason, advice="Correct or remove spec.nodeName")
+        if status == "NodeLost":
+            reason = f"spec.nodeName ties it to node {self._node_name}, which is unreachable"
+            return Wording(reason, advice="Remove spec.nodeName, if the pod needs no data or hardware of that node")
         shortage = ""
         if status.startswith("OutOf"):
             resource = status.removeprefix("OutOf").replace("pods", "pod capacity")

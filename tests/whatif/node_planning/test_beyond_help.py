@@ -50,6 +50,7 @@ def names(workloads):
         pytest.param(local_store("a1", "a1", "b1"), id="local volume"),
         pytest.param(app("db", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}}), id="selector"),
         pytest.param(app("db", "a1", pod=requiring("a1")), id="affinity"),
+        pytest.param(app("db", "a1", pod={"nodeName": "a1"}), id="nodeName"),
     ],
 )
 def test_pinned_pod_is_set_aside_only_on_request(pinned, mode):
