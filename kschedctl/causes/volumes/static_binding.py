@@ -72,8 +72,13 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     aside = Remark(
         "UnmatchedVolume", f"no other PV {scope} matches, and none is provisioned automatically", is_aside=True
     )
+    clause = f"PVC {claim.name} needs {_word_difference(closest, claim).claim_need}, but {main_clause}"
+    volumes = static_volumes(class_name, objects)
+    if volumes[1:] and all(volume.status.phase == "Bound" for volume in volumes):
+        clause = f"PVC {claim.name} needs a free PV {scope}, but all {len(volumes)} are bound"
+        other_clauses.insert(0, main_clause)
     return Origin(
-        clause=f"PVC {claim.name} needs {_word_difference(closest, claim).claim_need}, but {main_clause}",
+        clause=clause,
         remarks=(*(Remark("UnmatchedVolume", clause) for clause in other_clauses), aside),
         hint=hint,
         commands=() if missing_default else (_near_miss_command(closest),),
