@@ -17,7 +17,7 @@ from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.growth.pools import grown_share, pools_of
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from kschedctl.whatif.node_planning.own_node_types import own_node_types
+from kschedctl.whatif.node_planning.own_node_types import one_node_of_each_type
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
@@ -36,8 +36,7 @@ def setting_aside(
         return spec
     changes = [change for change in spec.changes if not isinstance(change, Grow | ReplacePool)]
     today = simulate(session, prepared.scheduling, replace(spec, changes=changes))
-    node_types = [*offered, *own_node_types(today.api_state.nodes, (task.pod for task in today.tasks)).shapes]
-    additions = [own.add_nodes_change(zone, 1).apply for own in node_types for zone in own.zones or ("",)]
+    additions = one_node_of_each_type(today.simulator, offered)
     return replace(spec, set_aside=pending_beyond_help(today.simulator, additions))
 
 

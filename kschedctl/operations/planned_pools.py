@@ -45,6 +45,7 @@ def with_pools(
             pools.append(
                 PlannedPool(
                     pool=pool.name,
+                    role=pool.role,
                     nodes_before=len(before.nodes),
                     nodes_after=len(pool.nodes),
                     before=loads_of(before.usage),
@@ -119,5 +120,10 @@ def _scaled_pool(cluster: ClusterState, pool: MeasuredPool, percent: float) -> P
         for name, load in loads_of(pool.usage).items()
     }
     return PlannedPool(
-        pool=pool.name, nodes_before=nodes, nodes_after=needed_nodes, before=loads_of(pool.usage), after=after
+        pool=pool.name,
+        role=pool.role,
+        nodes_before=nodes,
+        nodes_after=needed_nodes,
+        before=loads_of(pool.usage),
+        after=after,
     )

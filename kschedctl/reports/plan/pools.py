@@ -58,7 +58,7 @@ def _ranked(pools: Sequence[PlannedPool]) -> list[PlannedPool]:
 def fullness_after(pools: Sequence[PlannedPool], named_pools: Collection[str] = ()) -> str:
     """Say how full the pool that matters most ends up. The sentence already has the `named_pools`."""
     pool = _ranked(pools)[0]
-    subject = f"pool {pool.pool} is" if pool.pool else "the workers are"
+    subject = f"pool {pool_name(pool)} is" if pool.pool else "the workers are"
     if pool.pool and list(named_pools) == [pool.pool]:
         subject = "the pool is"
     return f"{subject} then {pool.after[pool.fullest].share:.0%} full ({resource_title(pool.fullest)})"
@@ -88,7 +88,7 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
     if estimated_growth(report):
         yield "The growth is estimated from each pool's present mix of pods."
         if growth.workloads:
-            yield f"Replicas grow only in {grown}, and those fit today's nodes."
+            yield f"Replicas grow in {grown}, and those fit today's nodes."
         yield f"To simulate a workload of a fixed size, use --grow NAMESPACE/KIND/NAME={growth.percent:g}%."
     else:
         fixed = f", but not in {join_names(list(map(short_name, growth.fixed)), 2)}" if growth.fixed else ""
@@ -100,7 +100,8 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
 def pools_without_spare_node(report: NodePlan) -> Iterator[PlannedPool]:
     """Yield the pools that end up too full to lose a node, unless an autoscaler makes up for it."""
     for pool in _ranked(report.pools):
-        if pool.node_loss and pool.node_loss.lacks_capacity and not pool.node_loss.survives_with_autoscaler:
+        loss = pool.node_loss and pool.node_loss.of_movable_pods
+        if loss and loss.lacks_capacity and not loss.survives_with_autoscaler:
             yield pool
 
 
@@ -117,7 +118,7 @@ def pool_warnings(report: NodePlan) -> Iterator[str]:
     if maxima := list(_exceeded_maxima(report)):
         yield f"First raise Cluster Autoscaler's maximum for {', and for '.join(maxima)}."
     if not (raised or maxima) and (tight := next(pools_without_spare_node(report), None)):
-        subject = f"Pool {tight.pool}" if tight.pool else "The cluster"
+        subject = f"Pool {pool_name(tight)}" if tight.pool else "The cluster"
         yield f"{subject} then has no spare node. {loss_sentence('', tight.node_loss)}"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -17,11 +17,9 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.whatif.beyond_help import pending_beyond_help
-from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.growth import Grow, GrowingWorkload
-from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.growth.placeholders import displace_placeholders
-from kschedctl.whatif.own_nodes import node_demands
+from kschedctl.whatif.node_planning.own_node_types import one_node_of_each_type
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads.workload import WorkloadKey, workload_key
 
@@ -99,23 +97,8 @@ def settle_for_growth(session: Session, options: SchedulingOptions, spec: Simula
     simulator = start_simulator(session, options, replace(spec, measures_slack=False, count_excess_pods=False))
     simulator.settle()
     if spec.ignore_pending and any(pod.was_pending and not pod.placed for pod in simulator.tasks):
-        additions = [change.apply for change in _one_node_of_each_kind(simulator)]
-        simulator.api_state.set_aside = pending_beyond_help(simulator, additions)
+        simulator.api_state.set_aside = pending_beyond_help(simulator, one_node_of_each_type(simulator))
     return simulator
-
-
-def _one_node_of_each_kind(simulator: Simulator) -> list[AddNode]:
-    """Copy the nodes that differ in their zone, their rough size, or the pending pods that are meant for them."""
-    api_state = simulator.api_state
-    cluster = simulator.session.cluster
-    pending = {pod.workload: pod.pod for pod in simulator.tasks if not pod.placed}
-    all_demands = [node_demands(pod, api_state.find) for pod in pending.values()]
-    samples: dict[Hashable, str] = {}
-    for node in api_state.nodes:
-        size = cluster.nodes.allocatable[cluster.nodes.row_of[node.name]]
-        users = tuple(demands.is_own(node) for demands in all_demands)
-        samples.setdefault((zone_of(node), users, *(f"{amount:.2g}" for amount in size)), node.name)
-    return [AddNode(1, like=name) for name in samples.values()]
 
 
 def prepare_growth(simulator: Simulator, growing: Iterable[GrowingWorkload]) -> None:

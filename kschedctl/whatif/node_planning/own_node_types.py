@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import log2
 from typing import TYPE_CHECKING
 
@@ -24,7 +24,9 @@ from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 
 if TYPE_CHECKING:
-    from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
+    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.simulation.simulator import Simulator
+    from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog
 
 
 def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devices: bool = True) -> NodeTypeCatalog:
@@ -90,3 +92,9 @@ def _has_accelerator(node: Node) -> bool:
 
 def _amount(node: Node, resource: str) -> float:
     return parse_quantity(node.status.allocatable.get(resource, 0)).nano / 1e9
+
+
+def one_node_of_each_type(settled: Simulator, offered: Sequence[NodeType] = ()) -> list[Callable[[ApiState], None]]:
+    """Return the functions that each add a node of one type in one zone, for the `offered` types and the cluster's."""
+    own_types = own_node_types(settled.api_state.nodes, (task.pod for task in settled.tasks)).shapes
+    return [each.add_nodes_change(zone, 1).apply for each in (*offered, *own_types) for zone in each.zones or ("",)]

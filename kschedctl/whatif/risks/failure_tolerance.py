@@ -127,13 +127,13 @@ class FailureTolerance(Struct, frozen=True):
                     yield failure
 
     def unaccepted(
-        self, failure: FatalFailure, pods: tuple[TrackedPod, ...], store: ApiState
+        self, failure: FatalFailure, pods: tuple[TrackedPod, ...], store: ApiState | None = None
     ) -> tuple[TrackedPod, ...]:
         """Return those unscheduled pods of a failure whose workloads lose more than is `accepted`."""
         unit = FailureUnit.ZONES if failure.zones else FailureUnit.NODES
         if unit is FailureUnit.NODES:
             pods = tuple(pod for pod in pods if pod.workload not in self.elsewhere)
-        if self.except_pinned:
+        if self.except_pinned and store is not None:
             pods = tuple(pod for pod in pods if not failure.pins(pod, store))
         if self.accepts_placeholders:
             pods = tuple(pod for pod in pods if not (pod.record and is_placeholder(pod.record.pod.spec)))
