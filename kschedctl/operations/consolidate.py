@@ -48,6 +48,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
@@ -63,7 +64,9 @@ from kschedctl.whatif.node_planning.present_safety import already_failing, prese
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.safe_shrink import (
     after_rollouts,
+    apart_from_pools,
     lost_failure,
+    overfull_pools,
     safe_requirements,
     without_failing_pools,
 )
@@ -73,6 +76,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.new_risks import PresentLosses, gathered_on_one_node
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationSpec, simulate, start_simulator
+from kschedctl.workloads.workload import WorkloadKey
 
 
 class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -230,6 +234,9 @@ class _ShrinkPlanner:
             return replace(report, safety=safety)
         requirements = safe_requirements(self.requirements, tolerance, minimum.result)
         rolled_out = minimum.result.simulation.simulator
+        if failing := self._failing_pools():
+            requirements = apart_from_pools(requirements, failing, rolled_out.api_state.nodes)
+            safety = replace(safety, failing_pools=sorted(failing))
         when_resized = after_rollouts(requirements, rolled_out) if minimum.right_sized else None
         safe = _search(self._prepared, requirements, self._observer, when_resized)
         if (failure and not minimum.right_sized) or safe.result.savings < minimum.result.savings:
@@ -240,6 +247,16 @@ class _ShrinkPlanner:
             )
             safety = replace(safety, minimum=bare)
         return replace(self.report(safe), safety=safety)
+
+    def _failing_pools(self) -> dict[str, set[WorkloadKey]]:
+        """Return the pools that have no spare node, even once right-sized, if another pool has nodes to remove."""
+        minimum = self.minimum
+        failing = overfull_pools(self._present_losses)
+        if failing and minimum.right_sized:
+            resized = overfull_pools(PresentLosses(minimum.result.simulation.simulator, self._question.fail_mode))
+            failing = {pool: workloads for pool, workloads in failing.items() if pool in resized}
+        shrinking = {pool_or_instance_type(removal.node) or UNNAMED_POOL for removal in minimum.result.removals}
+        return failing if shrinking - failing.keys() else {}
 
     def report(self, found: _FoundRemovals) -> Consolidation:
         """Run the checks on a plan, and report it."""

@@ -64,7 +64,7 @@ def safety_sentences(safety: PlanSafety) -> Iterator[str]:
     if pools := safety.failing_pools:
         outcome = " as well as today" if safety.as_today else ""
         others = f"pools {join_names(pools)}, which have" if pools[1:] else f"pool {pools[0]}, which has"
-        yield f"The pods of this pool survive a node loss{outcome}. It is not sized for {others} no spare node today."
+        yield f"The plan survives a node loss{outcome}, except in {others} no spare node today."
     elif safety.as_today and safety.already_failing:
         yield f"The plan survives a node loss as well as today (already at risk: {names})."
     elif safety.as_today:

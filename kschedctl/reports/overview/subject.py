@@ -229,6 +229,9 @@ def _pool_warnings(report: CapacityOverview, leading: PoolOverview) -> Iterator[
     others = [pool for pool in report.ranked_pools if pool is not leading and pool.needs_room]
     for pool in others[:1]:
         yield f"{fullness_clause(pool, _title(report, pool))}."
+    at_risk = [pool for pool in report.ranked_pools if pool is not leading and pool.lacks_spare_node]
+    if at_risk and report.verdict == "no":  # otherwise a sentence names the workload that it loses
+        yield f"{_title(report, at_risk[0])} {loss_clause(at_risk[0])}."
 
 
 def _full_node_warnings(report: CapacityOverview) -> Iterator[str]:

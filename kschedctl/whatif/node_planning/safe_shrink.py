@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.node_planning.consolidation import (
     MAX_NODES_FOR_ALL_LOSSES,
@@ -17,12 +20,18 @@ from kschedctl.whatif.node_planning.consolidation import (
     ConsolidationResult,
 )
 from kschedctl.whatif.node_planning.limit_names import lacking_resources
-from kschedctl.whatif.node_planning.present_safety import accepting_present_losses, already_failing, workloads_on
+from kschedctl.whatif.node_planning.present_safety import (
+    accepting_present_losses,
+    already_failing,
+    failing_elsewhere,
+    workloads_on,
+)
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
-from kschedctl.whatif.risks.new_risks import RestartCheck
+from kschedctl.whatif.risks.new_risks import PresentLosses, RestartCheck
+from kschedctl.workloads.workload import WorkloadKey
 
 _ORDERS_DIVISOR: Final = 10
 """A search that starts from the bare minimum needs only a fraction of the removal orders."""
@@ -41,6 +50,25 @@ def safe_requirements(
         max_removal_orders=max(requirements.max_removal_orders // _ORDERS_DIVISOR, 1),
         max_orders_for_first_node=requirements.max_removal_orders,
     )
+
+
+def overfull_pools(losses: PresentLosses) -> dict[str, set[WorkloadKey]]:
+    """Map each pool that is too full for a node loss to the workloads that no other pool can run."""
+    nodes = losses.today.api_state.nodes
+    failing: dict[str, set[WorkloadKey]] = {}
+    for pool in dict.fromkeys(map(pool_or_instance_type, nodes)):
+        failing |= failing_elsewhere(losses, {node.name for node in nodes if pool_or_instance_type(node) != pool})
+    return failing
+
+
+def apart_from_pools(
+    requirements: ConsolidationRequirements, failing: Mapping[str, set[WorkloadKey]], nodes: Iterable[Node]
+) -> ConsolidationRequirements:
+    """Keep all nodes of the `failing` pools, and let their workloads have no say in the size of the others."""
+    reason = KeepReason(KeepReasonCode.FAILURE, "Its pool has no spare node today")
+    kept = {node.name: reason for node in nodes if (pool_or_instance_type(node) or UNNAMED_POOL) in failing}
+    survival = replace(requirements.survival, elsewhere=frozenset().union(*failing.values()))
+    return replace(requirements, survival=survival, left_alone={**requirements.left_alone, **kept})
 
 
 def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulator) -> ConsolidationRequirements:

@@ -140,3 +140,15 @@ def test_only_a_pool_without_a_spare_node_is_left_out(cpu, pools):
     batch = app("batch", *"xy", cpu=cpu, pod={"nodeSelector": {"pool": "other"}}, strategy=RECREATE)
     report = move("large:3", [*others, *batch, *app("web", *NODES)], "plan --survive today").report()
     assert report["safety"]["failingPools"] == pools
+
+
+@pytest.mark.parametrize(("cpu", "pools"), [(3000, ["other"]), (1000, [])])
+def test_pool_without_a_spare_node_keeps_its_nodes_while_another_shrinks(cpu, pools):
+    others = [labeled(m.node(name), {"pool": "other"}) for name in "xy"]
+    batch = app("batch", "x", "y", cpu=cpu, pod={"nodeSelector": {"pool": "other"}}, strategy=RECREATE)
+    web = app("web", *NODES, pod={"nodeSelector": {"pool": "general"}})
+
+    report = Case("plan --shrink --survive today --orders 1", [*nodes(), *others, *batch, *web]).report()
+
+    assert report["safety"]["failingPools"] == pools
+    assert [removal["name"] in NODES for removal in report["nodes"]] == [True] * (len(NODES) - 2)
