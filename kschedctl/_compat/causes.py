@@ -61,6 +61,9 @@ def step_as_candidate(*args: Any, **kwargs: Any) -> CandidateStep:
     return CandidateStep(**fields)
 
 
+from_step = staticmethod(ChangeStep.as_candidate)
+
+
 def remark_by_position(*args: Any, **kwargs: Any) -> Remark:
     """Return a remark for the released order of its arguments, which differs after the seventh."""
     return Remark(*args[:7], **dict(zip(_OLD_REMARK_FIELDS, args[7:], strict=False), **kwargs))
@@ -95,7 +98,7 @@ def _convert_steps_to_candidates(subclass: Any) -> None:
 
     def candidates(cause: BlockCause) -> Iterator[CandidateStep]:
         for step in own_candidates(cause):
-            yield CandidateStep.from_step(step) if isinstance(step, ChangeStep) else step
+            yield step.as_candidate() if isinstance(step, ChangeStep) else step
 
     subclass.candidates = candidates
 

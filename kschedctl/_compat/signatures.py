@@ -55,6 +55,7 @@ OLD_MEMBERS: Final = {
     "sources.operators.spark": {"SparkPods.held": "pod_templates"},
     "whatif.changes.object_changes": {"JsonPatch.patched": "members:patched"},
     "causes.volumes.claim_sources": {"ClaimSource.told": "label"},
+    "causes.steps.candidate": {"CandidateStep.from_step": "causes:from_step"},
     "advice.pod_trial": {"PodTrial.run": "pod_search:run"},
     "advice.patch_target": {"PatchTarget.commands": "advice:pod_commands"},
     "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},

@@ -30,9 +30,9 @@ from kschedctl.causes.resources.request_fixes import resource_fixes
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of, pod_patches
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.edits import ObjectPatch
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import highest_risk
 from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
 from kschedctl.causes.volumes.pvc_fixes import pvc_fixes
 from kschedctl.objects.json_patch import check_path

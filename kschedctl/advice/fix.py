@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING, Final, Literal
 from msgspec import Struct
 
 from kschedctl.causes.steps.candidate_fix import Verification, joined_instructions
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
-from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
+from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.wording import Wording
 from kschedctl.workloads.workload import WorkloadKey

@@ -22,8 +22,8 @@ from kschedctl.causes.steps.candidate import CandidateSteps, LastResort, idea_ke
 from kschedctl.causes.steps.candidate_fix import CandidateFix, Verification
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import highest_risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord

@@ -17,7 +17,7 @@ from kschedctl.advice.question import PodToFix
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.sources.question_steps import autoscale_step
 from kschedctl.causes.base import BlockCause, FixOrder
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate import CandidateSteps
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
@@ -178,5 +178,5 @@ def with_autoscaler_step(blocked: PodToFix, scale_up: ScaleUpOutcome | None, ses
     nodes = [pod.node for pod in scale_up.scheduled if pod.node and is_own(pod)]
     if not nodes or any(map(is_own, scale_up.unscheduled)):
         return blocked
-    step = replace(CandidateStep.from_step(autoscale_step(scale_up)), fits_on=min(nodes))
+    step = replace(autoscale_step(scale_up).as_candidate(), fits_on=min(nodes))
     return replace(blocked, own_steps=(step, *blocked.own_steps))

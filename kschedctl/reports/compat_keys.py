@@ -107,7 +107,7 @@ def _with_option(consequence: str, fix: FixReport) -> str:
 
 def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
     (step,) = fix.steps
-    candidates = fix.candidates or (CandidateStep.from_step(step),)
+    candidates = fix.candidates or (step.as_candidate(),)
     result = fix.verification
     assert fix.target is not None
     assert fix.definitions is not None

@@ -25,8 +25,9 @@ from kschedctl.advice.sources.cause_steps import refused_workloads
 from kschedctl.advice.sources.reserved_nodes import reserved_node_step
 from kschedctl.advice.sources.table import StepSource
 from kschedctl.advice.trials import MAX_CYCLES, RUNS_FOR_ORDERS, Trials
+from kschedctl.causes.steps.description import gives_way, highest_risk
 from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, Risk
-from kschedctl.causes.steps.step import Steps, changes_of, gives_way, highest_risk
+from kschedctl.causes.steps.step import Steps, changes_of
 
 _MAX_ROUNDS: Final = 12
 _MAX_ASKS_FOR_FEWER_STEPS: Final = 4

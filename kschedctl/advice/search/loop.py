@@ -22,8 +22,9 @@ from kschedctl.advice.sources import table
 from kschedctl.advice.sources.table import StepSource
 from kschedctl.advice.trials import MIN_RUNS
 from kschedctl.causes.steps.costs import COSTS, fix_cost
+from kschedctl.causes.steps.description import gives_way, highest_risk
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, gives_way, highest_risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.loss import LossKind
 
 _MAX_EXTENDED: Final = 3

@@ -21,8 +21,9 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, idea_key, includes_steps
 from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.description import gives_way
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk, Trait
-from kschedctl.causes.steps.step import ChangeStep, changes_of, gives_way
+from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.loss import LossKind

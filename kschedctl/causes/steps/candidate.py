@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.description import StepDescription
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, StepDescription
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.proposal import Proposal, ProposedPatch
@@ -60,11 +60,6 @@ class CandidateStep(StepDescription, frozen=True):
     with_pod_count: Callable[[int], CandidateStep | None] | None = None
     kept_share: float = 1.0
     last_resort: LastResort | None = None
-
-    @classmethod
-    def from_step(cls, step: ChangeStep) -> CandidateStep:
-        """Return a candidate that makes the changes of a step, so that the step can be ranked among candidates."""
-        return cls(explicit_changes=step.changes, **step.description_fields())
 
     @property
     def patches_pod(self) -> bool:

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from msgspec import Struct
 
 from kschedctl.causes.steps.candidate import CandidateSteps
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import highest_risk
 from kschedctl.objects.phrases import lower_first
 
 

@@ -16,9 +16,10 @@ from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
 from kschedctl.causes.steps.candidate_fix import joined_instructions
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Trait
-from kschedctl.causes.steps.step import ChangeStep, changes_of, highest_risk
+from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
