@@ -18,6 +18,7 @@ from typing import Annotated, Final, NamedTuple
 
 from msgspec import field
 
+from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -120,6 +121,7 @@ class _ReasonKey(NamedTuple):
     code: str
     narrowing_rank: tuple[int, ...]
     difficulty: _Difficulty
+    lacks_device: bool
     nodes: tuple[str, ...]
 
 
@@ -145,7 +147,9 @@ def main_reason(reasons: Sequence[ReasonGroup]) -> ReasonGroup:
 def narrow(reasons: Sequence[ReasonGroup], ignored_nodes: frozenset[str] = frozenset()) -> Narrowing:
     """Split a pod's reasons into limits and obstacles. `ignored_nodes` count only if there are no other nodes."""
     reason_keys = tuple(
-        _ReasonKey(reason.cause.code, _narrowing_rank(reason), _difficulty(reason), tuple(reason.nodes))
+        _ReasonKey(
+            reason.cause.code, _narrowing_rank(reason), _difficulty(reason), _lacks_device(reason), tuple(reason.nodes)
+        )
         for reason in reasons
     )
     indexed = _narrow_by_index(reason_keys, ignored_nodes)
@@ -213,11 +217,11 @@ def _group_by_hardest_reason(reasons: Sequence[_ReasonKey], nodes: Sequence[str]
     The group with the easiest reason is first, since its nodes come closest to taking the pod.
     """
 
-    def hardness(index: int) -> tuple[_Difficulty, bool]:
+    def hardness(index: int) -> tuple[_Difficulty, bool, bool]:
         reason = reasons[index]
         # A resource that every node lacks is the obstacle, even if some of the nodes lack another resource too.
         is_short_everywhere = reason.code in SHORTAGES and set(nodes).issubset(reason.nodes)
-        return reason.difficulty, is_short_everywhere
+        return reason.difficulty, is_short_everywhere, reason.lacks_device
 
     nodes_by_index = {}
     unassigned = set(nodes)
@@ -243,6 +247,11 @@ def _narrowing_rank(reason: ReasonGroup) -> tuple[int, ...]:
     if cause.code != CauseCode.UNTOLERATED_TAINT:
         return (position,)
     return position, not is_system_taint(cause.key), is_status_taint(cause.key), is_removal_taint(cause.key)
+
+
+def _lacks_device(reason: ReasonGroup) -> bool:
+    """Return whether a device such as a GPU is lacking. That is harder to free than cpu or memory."""
+    return reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and is_extended_resource(reason.cause.key)
 
 
 def _difficulty(reason: ReasonGroup) -> _Difficulty:
