@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import STILL_FAILS, FixOutcome
-from kschedctl.advice.search.proof import in_scenario
+from kschedctl.advice.search.proof import in_scenario, limited_by
 from kschedctl.observer import Observer
 from kschedctl.operations.advice_results import AdviceResults
 from kschedctl.operations.advice_trials import AdviceTrials
@@ -34,6 +34,8 @@ def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequenc
     if fixes and runs[1:]:
         observer.progress("Verifying the fix with all scenarios", 0, None)
         fixes = _for_all_scenarios(fixes, reruns)
+        if sum(not run.report.passed for run in runs) > 1:  # A fix for one of them was not tried in the others.
+            fixes = [limited_by(fix, STILL_FAILS) if fix.scenario else fix for fix in fixes]
     return report_of_runs(report.scheduler, runs, fixes)
 
 

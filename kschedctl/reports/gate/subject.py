@@ -126,6 +126,10 @@ def _fixes(report: Gate) -> list[FixReport]:
     for scenario in report.failed:
         if scenario.simulation is not None:
             own_fixes = with_workload_fixes(scenario.fixes_for_question, scenario.simulation)
+            if report.failed[1:]:
+                from kschedctl.advice.search.proof import beside_other_failures  # slow to import
+
+                own_fixes = [beside_other_failures(fix, fix.proof) for fix in own_fixes]
             known_texts = {fix.text for fix in fixes}
             fixes += [fix for fix in own_fixes if fix.text not in known_texts]
     return fixes
