@@ -209,3 +209,37 @@ def test_pods_that_nothing_replaces_are_counted():
     bare = patched(app("shell", "a")[-1], metadata={"ownerReferences": None})
 
     assert Case("capacity", [*pool("ab"), *TINY, bare]).report()["pools"][0]["podsWithoutController"] == 1
+
+
+@pytest.mark.parametrize("autoscaler", AUTOSCALERS)
+@pytest.mark.parametrize("spare", [0, 2])
+def test_full_pool_is_sent_to_its_autoscaler_only_below_its_limit(autoscaler, spare):
+    nodes = pool("ab")
+    case = Case("capacity", [*AUTOSCALERS[autoscaler](nodes, spare), *nodes, *app("web", "a", "b", cpu=3000)])
+    write_files(**case.files)
+
+    step = cli.run(*case.arguments, "--no-fixes", exit_codes=(1,)).stdout.partition("Next step")[2].splitlines()[0]
+
+    assert ("--autoscale" in step) == bool(spare)
+
+
+def test_fix_for_one_of_two_failed_scenarios_does_not_pass_the_gate():
+    cluster = [*pool("ab"), *pool("cd", "other"), *singles(3000, **IN_MAIN)]
+    cluster += app("web", "c", "d", cpu=3000, pod={"nodeSelector": {"pool": "other"}})
+    spare = scenario(expectations={"survives": {"nodes": 1}})
+    growth = scenario(expectations={"growth": "50%"}) | {"metadata": {"name": "growth"}}
+
+    fixes = Case("gate spare.json growth.json", cluster, spare=spare, growth=growth).run().report["fixes"]
+
+    assert fixes[0]["proof"] == "passes"
+    assert {fix["proof"] for fix in fixes if fix["scenario"]} == {"partial"}
+
+
+def test_node_that_lacks_cpu_and_a_device_is_short_of_the_device():
+    node = patched(m.node("a"), status={"allocatable": {"nvidia.com/gpu": "1"}})
+    resources = {"limits": {"cpu": "3", "nvidia.com/gpu": "1"}, "requests": {"cpu": "3", "nvidia.com/gpu": "1"}}
+    pod = {"containers": [{"name": "model", "image": "example.com/model:1", "resources": resources}]}
+
+    report = Case("simulate", [node, *app("infer", "a", "", pod=pod)]).report()
+
+    assert "nvidia.com/gpu" in report["blocked"][0]["cause"]["text"]

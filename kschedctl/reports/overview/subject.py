@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.model import NextStep, Statement
@@ -47,9 +48,21 @@ def overview_answer(report: CapacityOverview) -> Answer:
     answer = Answer.of(report)
     if report.growth and (limit := report.growth.limit) and _competes_for_room(report):
         answer = replace(answer, blocked=[_after_joint_growth(entry, limit) for entry in answer.blocked])
+    if _may_grow_on_new_nodes(report):  # The cause's own advice is to add a node by hand.
+        entries = [replace(entry, cause=replace(entry.cause, next_step="")) for entry in answer.blocked]
+        answer = replace(answer, blocked=entries)
     if report.since and any(pool.workloads for pool in report.since.pools):
         return replace(answer, caveats=[caveat for caveat in answer.caveats if not caveat.blames_changes])
     return answer
+
+
+def _may_grow_on_new_nodes(report: CapacityOverview) -> bool:
+    """Return whether growth ends at once in a pool whose autoscaler may add nodes, which were not counted."""
+    limit = report.growth.limit if report.growth else None
+    if limit is None or limit.first.cause.type not in SHORTAGES:
+        return False
+    are_uncounted = any(caveat.code == SCALE_UP_UNKNOWN.id and not caveat.is_open for caveat in report.cluster.caveats)
+    return are_uncounted and any(pool.can_add_nodes and report.stops_growth(pool) for pool in report.pools)
 
 
 def _after_joint_growth(entry: Blocked, limit: GrowthLimit) -> Blocked:
@@ -146,7 +159,11 @@ def _blocked_state(report: CapacityOverview, lead: str, entry: Blocked) -> str:
     name = short_name(entry.workload)
     is_rescued = any(fix.kinds == ["autoscale"] for fix in report.fixes)
     if _competes_for_room(report):
-        state = f"if all workloads grow, {name} {'needs a new node' if is_rescued else 'does not fit'}"
+        is_race = report.growth and report.growth.limit and report.growth.limit.depends_on_order
+        outcome = f"{'may' if is_race else 'does'} not fit"
+        if _may_grow_on_new_nodes(report):
+            outcome += " on today's nodes"
+        state = f"if all workloads grow, {name} {'needs a new node' if is_rescued else outcome}"
         return f"{lead}; {state}" if lead else state
     state = f"{name} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
     return f"{lead}, and {state}" if lead else state
@@ -327,6 +344,8 @@ def _steps(report: CapacityOverview, pool: PoolOverview) -> Iterator[NextStep]:
     command = partial(follow_up_command, cluster=report.cluster, has_changes=bool(report.changes))
     limit = report.growth.limit if report.growth else None
     lacks_nodes = pool.needs_room or (report.simulated_answer() == "no" and not pool.can_add_nodes)
+    if _may_grow_on_new_nodes(report):
+        yield NextStep.untested("Run this again with --autoscale, to count the nodes that the autoscaler can add")
     if not report.changes_fit or report.pending_pods:
         yield NextStep.untested("List the pods that do not fit", command(["simulate"]))
     elif pool.lacks_spare_node and report.verdict != "no":
