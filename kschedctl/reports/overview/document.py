@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
@@ -57,6 +56,7 @@ from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table, 
 from kschedctl.whatif.changes.utilization import PODS
 
 _POOL: Final = Column("pool", CellKind.NAME_CUT)
+_PoolChange = tuple[PoolTrend, WorkloadTrend]
 _POOL_ROWS: Final = {OutputMedium.TABLE: 20}
 _WORKLOAD_ROWS: Final = {OutputMedium.TABLE: 6}
 
@@ -212,10 +212,11 @@ def _trend_blocks(trend: CapacityTrend) -> Iterator[Block]:
         yield FactList.from_pairs([("workloads", "no requests have changed")])
         return
     own_changes = [item for item in changed if not _follows_nodes(*item)]
-    rows = [_workload_row(*item) for item in taking_turns(own_changes, lambda item: item[0].pool)]
-    for same in grouped((item for item in changed if _follows_nodes(*item)), lambda item: item[0].pool):
-        pool = same[0][0]
-        rows.append(_workload_row(pool, *(workload for _, workload in same)))
+    groups = list(grouped(taking_turns(own_changes, lambda item: item[0].pool), _row_key))
+    # Within one pool, the change of a workload that spans several is largely chance.
+    groups.sort(key=lambda same: -abs(_added(same, "cpu")) if same[1:] else 0)
+    groups += grouped((item for item in changed if _follows_nodes(*item)), lambda item: item[0].pool)
+    rows = list(map(_workload_row, groups))
     numbers = [Column(title, CellKind.NUMBER) for title in (PODS, *MAIN_RESOURCES)]
     yield Table([Column("changed workload", CellKind.NAME_CUT), _POOL, *numbers], rows, "workload", _WORKLOAD_ROWS)
 
@@ -235,10 +236,25 @@ def _follows_nodes(pool: PoolTrend, trend: WorkloadTrend) -> bool:
     )
 
 
-def _workload_row(pool: PoolTrend, *trends: WorkloadTrend) -> Row:
-    """Tabulate one workload, or the sum of several DaemonSets."""
-    before = sum((Counter(trend.before) for trend in trends), Counter[str]())
-    after = sum((Counter(trend.after) for trend in trends), Counter[str]())
-    title = plural(len(trends), "DaemonSet") if trends[1:] else workload_title(trends[0].workload)
-    added = (difference_text(name, after[name] - before[name]) for name in MAIN_RESOURCES)
-    return Row([title, pool_name(pool), change_phrase(before[PODS], after[PODS]), *added])
+def _row_key(change: _PoolChange) -> object:
+    """Give a workload one row for the pools that it stays in, and one for each that it enters or leaves."""
+    pool, trend = change
+    return trend.workload if trend.before.get(PODS) and trend.after.get(PODS) else (trend.workload, pool.pool)
+
+
+def _added(changes: Sequence[_PoolChange], resource: str) -> int:
+    return sum(trend.after.get(resource, 0) - trend.before.get(resource, 0) for _, trend in changes)
+
+
+def _workload_row(changes: Sequence[_PoolChange]) -> Row:
+    """Tabulate one workload in one or more pools, or the sum of a pool's DaemonSets."""
+    pool, first = changes[0]
+    title = workload_title(first.workload)
+    place = pool_name(pool)
+    if any(other is not pool for other, _ in changes):
+        place = plural(len(changes), "pool")
+    elif changes[1:]:
+        title = plural(len(changes), "DaemonSet")
+    pods = sum(trend.before.get(PODS, 0) for _, trend in changes)
+    added = (difference_text(name, _added(changes, name)) for name in MAIN_RESOURCES)
+    return Row([title, place, change_phrase(pods, pods + _added(changes, PODS)), *added])
