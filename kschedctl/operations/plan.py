@@ -32,6 +32,7 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import ZONE
 from kschedctl.observer import SILENT, Observer
@@ -48,11 +49,13 @@ from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.plan_safety import PlanSafety, named_workloads
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.growth.pools import copies_within_limits
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
@@ -228,14 +231,23 @@ def _plan(
 
 
 def _types_within_pool_limits(cluster: Cluster, catalog: NodeTypeCatalog, node_plan: NodePlanResult) -> list[NodeType]:
-    """Limit each of the cluster's own types to what its NodePool allows. Return none if the plan keeps to that."""
+    """Limit each of the cluster's own types to what its autoscaler allows. Return none if the plan keeps to that."""
     counts = Counter[int]()
     for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
         counts[column.node_type_index] += count
-    limits = [copies_within_limits(cluster.session.cluster, node_type.like) for node_type in catalog.shapes]
+    limits = [_allowed_copies(cluster, node_plan.simulation.api_state, node_type.like) for node_type in catalog.shapes]
     if all(limit is None or counts[index] <= limit for index, limit in enumerate(limits)):
         return []
     return [replace(node_type, limit=limit) for node_type, limit in zip(catalog.shapes, limits, strict=True)]
+
+
+def _allowed_copies(cluster: Cluster, planned: ApiState, name: str) -> int | None:
+    """Return how many more nodes like one its node groups or its NodePool allow, or None without a limit."""
+    node = planned.original.find(Node, name)
+    members = [other for other in planned.original.nodes if node and node_pool(other) == node_pool(node)]
+    if maximum := ScaleDownRules(planned).max_size(members):
+        return max(maximum - len(members), 0)
+    return copies_within_limits(cluster.session.cluster, name)
 
 
 def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:

@@ -243,3 +243,20 @@ def test_node_that_lacks_cpu_and_a_device_is_short_of_the_device():
     report = Case("simulate", [node, *app("infer", "a", "", pod=pod)]).report()
 
     assert "nvidia.com/gpu" in report["blocked"][0]["cause"]["text"]
+
+
+@pytest.mark.parametrize("autoscaler", AUTOSCALERS)
+def test_plan_stays_within_the_limits_if_another_pool_has_room(autoscaler):
+    nodes = [*pool("a"), *pool("b", "other")]
+    cluster = [*AUTOSCALERS[autoscaler](nodes, 1), *nodes, *app("web", "a", "b", cpu=3000)]
+
+    assert [row["count"] for row in Case("plan --grow 100%", cluster).report()["nodes"]] == [1, 1]
+
+
+def test_workload_that_spans_pools_has_one_row_of_changes():
+    nodes = [*pool("a"), *pool("b", "other")]
+    case = Case("capacity --since old.json", [*nodes, *app("web", *"aaab")], old=[*nodes, *app("web", *"abb")])
+
+    (row,) = (line for line in screen(case).splitlines() if line.startswith("  shop/Deployment/web"))
+
+    assert "3 to 4" in row
