@@ -9,13 +9,13 @@ claim more than was simulated.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
 from kschedctl.causes.steps.candidate_fix import Verification, joined_instructions
 from kschedctl.causes.steps.description import highest_risk
-from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
+from kschedctl.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Risk, Trait
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.wording import Wording
@@ -26,12 +26,6 @@ if TYPE_CHECKING:
     from kschedctl.advice.patch_target import PatchTarget
     from kschedctl.causes.steps.candidate import CandidateSteps
     from kschedctl.whatif.changes.changes import Change
-
-Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
-"""How far a fix is verified."""
-
-FixScope = Literal["question", "workload", "result"]
-"""What a fix was sought for. `result` restates what a command has found itself, such as the nodes of a plan."""
 
 _HARM_BY_LOSS: Final = {
     LossKind.SANDBOX: Harm.POLICY,

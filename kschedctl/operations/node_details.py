@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
-from kschedctl.advice.fix import Fix
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.node_details import NodeStory, build_node_details
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+
+if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
 
 _MAX_NODES: Final = 20
 _MAX_HIGHER_RANKED: Final = 3

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix, FixScope
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import (
     NO_BETTER,
@@ -26,7 +26,7 @@ from kschedctl.advice.search.proof import FixQuestion, pdb_fix, without_repeated
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.sources.pdb_steps import pdb_trials
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
-from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind
+from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB

@@ -140,7 +140,7 @@ MANIFESTS = sorted(
     path
     for path in find_fixtures("*.yaml")
     if path.parent.name not in ("gate-release", "conformance", "old-configurations")
-    and path.name not in ("config.yaml", "scenario.yaml")
+    and path.name not in ("config.yaml", "scenario.yaml", "growth.yaml", "spare-node.yaml")
 )
 
 

@@ -14,14 +14,14 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix, FixReach, FixScope, Proof
+from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
 from kschedctl.advice.sources.pdb_steps import PdbTrial
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.steps.candidate_fix import placed_on
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.kinds import FixKind, FixScope, Proof, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.whatif.changes.changes import Change

@@ -8,7 +8,13 @@ report prints after the instruction, such as "Check actual usage first."
 from __future__ import annotations
 
 from enum import Enum, Flag, IntEnum, StrEnum, auto
-from typing import Final, Self
+from typing import Final, Literal, Self
+
+Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
+"""How far a fix is verified."""
+
+FixScope = Literal["question", "workload", "result"]
+"""What a fix was sought for. `result` restates what a command has found itself, such as the nodes of a plan."""
 
 
 class Risk(IntEnum):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import commands_of_change, commands_of_step, edits_claim_templates
 from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.advice.fix import Fix, FixScope
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.owners import deployment_source
@@ -18,7 +18,7 @@ from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
 from kschedctl.causes.steps.candidate_fix import joined_instructions
 from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, Trait
+from kschedctl.causes.steps.kinds import FixKind, FixScope, Trait
 from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool

@@ -7,8 +7,7 @@ from typing import Annotated, Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import FixScope, Proof
-from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
 from kschedctl.objects.loss import ChangeLoss
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 

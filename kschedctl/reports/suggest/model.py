@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final
 
-from kschedctl.advice.fix import Proof
+from kschedctl.causes.steps.kinds import Proof
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.suggest.fixes import RemedyChange
 

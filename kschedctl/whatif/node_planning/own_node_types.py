@@ -50,13 +50,11 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
     nodes_by_kind: dict[object, list[Node]] = {}
     for node in sorted(workers, key=lambda node: (_amount(node, "cpu"), _amount(node, "memory"), node.name)):
         labels = node.metadata.labels
-        memory = round(_amount(node, "memory") / 2**30)
-        # Machines of one type differ a little in memory. Some distributions give all machines the same type.
-        size = (
-            labels.get(INSTANCE_TYPE),
-            round(_amount(node, "cpu")),
-            round(log2(memory or 1)) if INSTANCE_TYPE in labels else memory,
-        )
+        amounts = [round(_amount(node, "cpu")), round(_amount(node, "memory") / 2**30)]
+        if INSTANCE_TYPE in labels:
+            # Machines of one type differ a little. But some distributions give all machines the same type.
+            amounts = [round(log2(amount or 1)) for amount in amounts]
+        size = (labels.get(INSTANCE_TYPE), *amounts)
         resources = frozenset(name for name in node.status.allocatable if "/" in name and _amount(node, name))
         kind = (node_pool(node), size, resources, lasting_taints(node), *map(labels.get, selected_keys))
         nodes_by_kind.setdefault(kind, []).append(node)
