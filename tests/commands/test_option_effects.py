@@ -393,6 +393,7 @@ CAPACITY_AND_PLAN = [
     unblocks("--catalogue types.json"),
     blocks("--max-cost 0.5", PRICED),
     blocks("--survive nodes=1"),
+    unblocks("--except-pinned", "-c pinned.json --survive nodes=1"),
     Effect("--trials 1", exit_code, 0, 2, f"{PRICED} --survive nodes=1"),
     Effect("--shrink", field("kind"), "NodePlan", "Consolidation", question=""),
     turns_off("--keep '*'", lambda outcome: bool(outcome.report["nodes"]), question="--shrink"),

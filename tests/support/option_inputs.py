@@ -66,6 +66,11 @@ def _clusters():
         "empty-dir": _cluster(web=SPEC | {"volumes": [{"name": "scratch", "emptyDir": {}}]}),
         "daemon-set": _cluster(*running(m.workload("DaemonSet", "agent", m.pod_spec(10)), "a1", "b1")),
         "database": [m.node("a1"), m.node("b1", "b"), *running(m.stateful_set("db", 2, SPEC), "a1", "a1")],
+        "pinned": [
+            m.node("a1"),
+            m.node("b1", "b"),
+            *running(m.deployment("db", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "a1"})), "a1"),
+        ],
         "displaced": [
             m.node("a1", cpu=4500),
             m.node("b1", "b"),
