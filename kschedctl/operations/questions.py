@@ -179,7 +179,9 @@ def fixes_among(
 def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, blocked: Iterable[WorkloadKey]) -> list[Fix]:
     """Return those of some alternative steps that pass, or else those that have failed, each with its obstacle."""
     outcome = replace(NO_BETTER, options=[[(step,) for step in steps]], remaining=frozenset(blocked))
-    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome))
+    # The advice is given in any case, so the user must learn if it loses data.
+    limits = SearchLimits(allow_disruptive=True)
+    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome), limits)
 
 
 def fix_for_all_parts(fixes: Sequence[Fix], ask: Ask) -> Fix | None:

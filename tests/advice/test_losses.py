@@ -7,6 +7,9 @@ import pytest
 
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.losses import losses_of
+from kschedctl.advice.sources import table
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, EvictPod, Scale
@@ -14,7 +17,7 @@ from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case, annotated, job, parsed, patched
+from tests.support.cases import Case, annotated, job, parsed, patched, web
 from tests.support.check_clusters import app, nodes, running
 from tests.support.printed_steps import first_step
 
@@ -184,3 +187,19 @@ def test_harmful_drain_command_is_printed_only_on_request(command, metadata, is_
 def test_fix_of_any_search_has_its_harms(fields, harms):
     report = Case("check", [*nodes(), *app("web", "a1", "a1", **fields)]).run().report
     assert report["fixes"][0]["harms"] == harms
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "options", "is_reported"),
+    [("Retain", [], True), ("Delete", [], False), ("Delete", ["--suggest"], True)],
+)
+def test_searched_fix_that_erases_data_leads_only_on_request(policy, options, is_reported, monkeypatch):
+    step = ChangeStep(FixKind.SETTING, "Remove a replica", changes=(SCALE_DOWN,))
+    source = table.StepSource(lambda *_: iter([]), step.kind, for_pod=lambda *_: iter([step]))
+    monkeypatch.setattr(table, "SOURCES", [source])
+    cluster = [m.node("a1"), *database("a1", "a1", cpu=1500, whenScaled=policy)]
+
+    report = Case("explain", cluster, [web(cpu=2000)]).run(*options).report
+
+    assert len(report["fixes"]) == is_reported

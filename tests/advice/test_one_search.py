@@ -3,11 +3,16 @@
 import pytest
 
 from kschedctl import Cordon
+from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.question import STILL_FAILS
 from kschedctl.advice.search import loop
 from kschedctl.advice.search.proof import Judge
 from kschedctl.advice.search.ranking import ranked
+from kschedctl.advice.search_limits import DEFAULT_LIMITS
 from kschedctl.advice.sources import table
+from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.steps.candidate_fix import CandidateFix
+from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from tests.gallery import causes
@@ -213,3 +218,14 @@ def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):
 
     assert "internal error" not in result.stderr
     assert not any(needless)
+
+
+def test_fix_that_needs_further_steps_does_not_hide_one_that_needs_none():
+    def step_of(*kinds):
+        candidates = tuple(CandidateStep(kind, f"Use {kind}") for kind in kinds)
+        return ChangeStep(kinds[0], " and ".join(kinds), origin=CandidateFix(candidates))
+
+    single = Fix((step_of(FixKind.TOLERATION, FixKind.REQUEST),), reach=FixReach.QUESTION)
+    extended = Fix((step_of(FixKind.TOLERATION), ChangeStep(FixKind.NEW_NODE)), reach=FixReach.QUESTION)
+
+    assert single in ranked([single, extended], [], DEFAULT_LIMITS, COSTS)

@@ -52,6 +52,8 @@ def ranked(
     if all(fix.risk is Risk.DISRUPTIVE for fix in fixes):
         # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
         fixes = [fix for fix in fixes if not fix.steps[0].loses(LossKind.SANDBOX)]
+        if not limits.allow_disruptive:  # A script may apply the first fix without reading it.
+            fixes = [fix for fix in fixes if not any(loss.destroys_data for step in fix.steps for loss in step.losses)]
     # A user who sets the costs gets the order that follows from them.
     ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
     if costs == COSTS:
@@ -75,7 +77,7 @@ def _supersedes(better: Fix, fix: Fix, limits: SearchLimits) -> bool:
     """
     own = fix.steps[0].origin
     other = better.steps[0].origin
-    if own is None or other is None:
+    if own is None or other is None or len(better.steps) > len(fix.steps):
         return False
     if idea_key(own.steps) == idea_key(other.steps):
         return better.steps[0].unscheduled_count < fix.steps[0].unscheduled_count
