@@ -27,13 +27,11 @@ from kschedctl.whatif.growth.placeholders import harmed_workloads
 from kschedctl.whatif.growth.pools import MeasuredPool
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
+from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
 from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_NODES: Final = 30
 _NODES_OF_LARGE_POOL: Final = 10
-_MAX_REPEATED_NODES: Final = 6
-_ORDERS: Final = 7
 
 
 class _LossTrial(Struct, frozen=True):
@@ -121,8 +119,8 @@ class PoolLosses:
 
     def _in_other_orders(self, passed: list[_LossTrial], try_loss: Callable[..., _LossTrial]) -> Iterator[_LossTrial]:
         """Repeat the first tight trials, until one fails."""
-        order_count = (self._cluster.options.orders or _ORDERS) if self._cluster.transport is None else 1
-        for trial in [trial for trial in passed if trial.is_tight][:_MAX_REPEATED_NODES]:
+        order_count = (self._cluster.options.orders or ORDERS_OF_A_LOSS) if self._cluster.transport is None else 1
+        for trial in [trial for trial in passed if trial.is_tight][:MAX_REPEATED_LOSSES]:
             for seed in range(1, order_count):
                 yield (repeat := try_loss(trial.node, seed))
                 if repeat.blocked:

@@ -85,7 +85,7 @@ def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
             workloads.setdefault(key, Counter()).update(requests_by_class[record.pod_class.index])
             if is_placeholder(record.pod.spec):
                 placeholders.add(key)
-        nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
+        nodes = tuple(cluster.nodes.names[row] for row in worst_first(cluster, rows))
         usage = pool_usage(cluster, nodes)
         pools.append(MeasuredPool(name, nodes, workloads, usage, frozenset(placeholders), roles.get(name, "")))
     return pools
@@ -128,7 +128,7 @@ def free_by_node(cluster: ClusterState, nodes: Sequence[str], resource: str) -> 
     return np.asarray(np.maximum(free[rows], 0), np.int64)
 
 
-def _worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
+def worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
     """Sort nodes by size, and then by their largest pod, which is the hardest to reschedule."""
     largest_node = np.maximum(cluster.nodes.allocatable[rows].max(axis=0), 1)
 

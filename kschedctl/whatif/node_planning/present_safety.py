@@ -6,20 +6,25 @@ what works today. A workload may lose as many pods as it already does, and no mo
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.products.placeholder_pods import is_placeholder
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.growth.pools import worst_first
 from kschedctl.whatif.node_planning.limit_names import lacks_room
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
+from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
@@ -64,22 +69,40 @@ def failing_elsewhere(losses: PresentLosses, changed_nodes: Collection[str]) -> 
     """
     api_state = losses.today.api_state
     changed = [node for node in api_state.nodes if node.name in changed_nodes]
-    short = {
-        pod.workload
-        for failure in losses.failures(FailureUnit.NODES)
-        for pod in failure.pending
-        if lacks_room(pod)
-        and not (failure.pins(pod, api_state) or (pod.record and is_placeholder(pod.record.pod.spec)))
-    }
+    short = {key for failure in losses.failures(FailureUnit.NODES) for key in _short_of_room(failure, api_state)}
     others = (node for node in api_state.nodes if node.name not in changed_nodes)
     in_plan = workloads_on(losses.today, changed_nodes)
     failing = {}
     for pool, nodes in group_pairs((pool_or_instance_type(node) or "<none>", node.name) for node in others).items():
         samples = {api_state.workload_of(pod): pod for pod in api_state.pods_on(nodes) if is_recreated(pod)}
         foreign = {key for key, pod in samples.items() if not own_nodes(pod, changed, api_state.find).nodes} - in_plan
-        if foreign & short:
+        if foreign and not foreign.isdisjoint(chain(short, _short_in_other_orders(losses, nodes))):
             failing[pool] = foreign
     return failing
+
+
+def _short_of_room(failure: FatalFailure, api_state: ApiState) -> Iterator[WorkloadKey]:
+    """Yield the workloads that a spare node would get through a failure."""
+    for pod in filter(lacks_room, failure.pending):
+        if not (failure.pins(pod, api_state) or (pod.record and is_placeholder(pod.record.pod.spec))):
+            yield pod.workload
+
+
+def _short_in_other_orders(losses: PresentLosses, nodes: Collection[str]) -> Iterator[WorkloadKey]:
+    """Yield the workloads that lack room if the pods of one of the fullest `nodes` come back in another order."""
+    today = losses.today
+    cluster = today.session.cluster
+    for row in worst_first(cluster, [cluster.nodes.row_of[name] for name in nodes])[:MAX_REPEATED_LOSSES]:
+        lost = (cluster.nodes.names[row],)
+        loss = FatalFailure(lost, (), nodes=lost)
+        for seed in range(1, ORDERS_OF_A_LOSS):
+            with today.fork() as fork:
+                fork.api_state.order = EventOrder(seed)
+                with loss.disruption(losses.mode).trial(fork, measures_slack=True) as result:
+                    pending = tuple(result.unscheduled)
+                    if not (pending or may_differ_in_other_orders(result)):
+                        break
+            yield from _short_of_room(replace(loss, pending=pending), today.api_state)
 
 
 def accepting_zonal_volumes(
