@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.findings.checks.replicas import GROWN_SHARE
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.plan.model import NodePlan
@@ -55,4 +56,7 @@ def with_scope(report: _PlanT, planned: SimulationResult, survival: FailureToler
     if any(isinstance(change, Grow) for change in planned.spec.changes):
         share = grown_share(pools_of(planned.base_session.cluster, api_state.loaded), api_state.grown)
     safety = replace(report.safety, pinned=[] if survival.except_pinned else pinned)
-    return replace(report, set_aside=set_aside, grown_share=share, safety=safety)
+    # A plan has keys and sentences of its own for what this note says.
+    caveats = [caveat for caveat in report.cluster.caveats if caveat.code != GROWN_SHARE.id]
+    cluster = replace(report.cluster, caveats=caveats)
+    return replace(report, cluster=cluster, set_aside=set_aside, grown_share=share, safety=safety)

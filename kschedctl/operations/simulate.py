@@ -12,7 +12,7 @@ The result is a `kschedctl.reports.simulate.model.Simulation`, the model that `-
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import BinaryIO
 
@@ -23,7 +23,6 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.answer import DiagnosedQuestion, SimulatedQuestion
 from kschedctl.operations.cluster import Cluster, announce_failure
@@ -161,8 +160,6 @@ def _diagnose(
             timeline=question.timeline,
             unevaluated_pods=list(settled_cluster.unevaluated),
         )
-        if growth_notes := dict.fromkeys(_growth_notes(result), "growth"):
-            report = replace(report, notes=[*report.notes, *growth_notes], note_kinds=report.note_kinds | growth_notes)
         if not result.rollouts:
             return report
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
@@ -241,15 +238,3 @@ def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> Re
         return None
     arrivals = () if question.arrivals is None else load_arrivals(question.arrivals, stdin)
     return ReplaySettings(arrivals, question.until)
-
-
-def _growth_notes(result: SimulationResult) -> Iterator[str]:
-    """Say how much of the cluster the changes of kind `grow` have scaled."""
-    state = result.api_state
-    if state.grown:
-        from kschedctl.whatif.growth.pools import grown_share, pools_of, share_text  # only growth needs it
-
-        share = grown_share(pools_of(result.base_session.cluster, state.loaded), state.grown)
-        yield f"replicas grew in workloads with {share_text(share)} in the cluster"
-    if stores := sorted(key.full_name for key in state.short_of_disks):
-        yield f"more replicas of {format_names(stores)} would need new PersistentVolumes, and are left out"

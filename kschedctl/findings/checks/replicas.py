@@ -6,12 +6,13 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
 from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, split_words, title_of
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.simulation.modes import ReplicaMode
@@ -51,6 +52,13 @@ REPLICAS_MAY_FALL = register(
     "an autoscaler may undo the added replicas",
     "Raise the minimum of the autoscaler instead of the replicas of the workload",
 )
+GROWN_SHARE = register(
+    "grown-share",
+    Stage.APPLY,
+    Weight.NOTE,
+    "The share of the requested cpu whose replicas `--grow` has raised, and the stores that lack volumes to grow.",
+    prominence=Prominence.REQUESTED,
+)
 
 _MAX_TRIAL_PODS: Final = 5000
 
@@ -77,6 +85,24 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
             yield REPLICAS_NOT_APPLIED.finding(
                 f"{title_of(key)} keeps its initial size, because its own autoscaler is not simulated"
             )
+
+
+@runs_on(SettledCluster)
+def extent_of_growth(settled: SettledCluster) -> Iterator[Finding]:
+    """Say how much of the cluster `--grow` has scaled, since single replicas and some stores keep their size."""
+    from kschedctl.whatif.changes.growth import Grow
+
+    result = settled.result
+    if not any(isinstance(change, Grow) for change in result.spec.changes):
+        return
+    from kschedctl.whatif.growth.pools import grown_share, pools_of, share_text  # Only growth needs this import.
+
+    state = result.api_state
+    share = grown_share(pools_of(result.base_session.cluster, state.loaded), state.grown)
+    message = f"replicas grew in workloads with {share_text(share)} in the cluster"
+    if stores := sorted(key.full_name for key in state.short_of_disks):
+        message += f", but more replicas of {format_names(stores)} would need new PersistentVolumes, and are left out"
+    yield GROWN_SHARE.finding(message)
 
 
 @runs_on(SettledCluster)

@@ -373,7 +373,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     next_steps: Annotated[list[str], doc("The notes that say how to complete a stuck rollout.")] = []
     background_notes: Annotated[list[str], doc("The notes that need no action.")] = []
     note_kinds: Annotated[
-        dict[str, str], doc("For some notes: `deletion`, `growth`, `uneven-spread`, or `unchanged` for no rollout.")
+        dict[str, str], doc("For some notes: `deletion`, `uneven-spread`, or `unchanged` for no rollout.")
     ] = {}
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []

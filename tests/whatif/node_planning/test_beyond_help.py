@@ -152,3 +152,26 @@ def test_pool_without_a_spare_node_keeps_its_nodes_while_another_shrinks(cpu, po
 
     assert report["safety"]["failingPools"] == pools
     assert [removal["name"] in NODES for removal in report["nodes"]] == [True] * (len(NODES) - 2)
+
+
+@pytest.mark.parametrize(("filler_cpu", "pools"), [(2800, ["other"]), (500, [])])
+def test_pool_that_lacks_a_spare_node_in_some_orders_is_left_out(filler_cpu, pools):
+    """If node x is lost, the small pod can take the only node that has room for the large one."""
+    in_pool = {"pod": {"nodeSelector": {"pool": "other"}}, "strategy": RECREATE}
+    others = [labeled(m.node(name), {"pool": "other"}) for name in "xyz"]
+    rivals = [*app("large", "x", cpu=3000, **in_pool), *app("small", "x", cpu=1000, **in_pool)]
+    fillers = [*app("on-y", "y", cpu=500, **in_pool), *app("on-z", "z", cpu=filler_cpu, **in_pool)]
+
+    report = move("large:3", [*others, *rivals, *fillers, *app("web", *NODES)], "plan --survive today").report()
+
+    assert report["safety"]["failingPools"] == pools
+
+
+@pytest.mark.parametrize("command", ["simulate", "check", "drain a1", "capacity shop/deploy/web", "gate"])
+def test_every_other_command_notes_the_share_that_grew(command):
+    cluster = [*nodes(), *app("web", "a1", "a2"), *app("single", "b1", cpu=3000)]
+
+    report = Case(f"{command} --grow 50% --orders 1 --no-fixes", cluster).report()
+
+    (note,) = (caveat for caveat in report["findings"] if caveat["code"] == "grown-share")
+    assert (note["weight"], "25%" in note["message"]) == ("note", True)
