@@ -97,6 +97,7 @@ class ReportedAnswers:
     def __init__(self, reports: Iterable[Report] = (), caveats: Iterable[Caveat] = ()) -> None:
         self._answers: set[SimulatedAnswer] = set()
         self._caveats = dict.fromkeys(caveats)
+        self._lacks_resources = False
         for report in reports:
             self.add(report)
 
@@ -104,9 +105,10 @@ class ReportedAnswers:
         """Count a report."""
         self._answers.add(report.simulated_answer())
         self._caveats.update(dict.fromkeys(report.all_caveats()))
+        self._lacks_resources |= any(entry.lacks_resources for entry in getattr(report, "blocked_workloads", ()))
 
     def exit_code(self, options: ReportOptions) -> ExitCode:
-        """Return the exit code of the worst report. In strict mode, an unknown leaves no answer unless a check blocks.
+        """Return the exit code of the worst report. In strict mode, an unknown that could reverse it gives 2.
 
         Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
         """
@@ -118,7 +120,9 @@ class ReportedAnswers:
         if options.quiet:
             for text in self._messages("other-version"):
                 print_stderr(text, "warning")
-        open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
+        open_caveats = [
+            caveat for caveat in self._caveats if caveat.could_reverse(result, lacks_resources=self._lacks_resources)
+        ]
         if not options.strict_caveats or not open_caveats or is_blocked:
             return verdict_exit_code
         for text in dict.fromkeys(_strict_error(caveat, is_on_screen=is_on_screen) for caveat in open_caveats):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import Enum, StrEnum, auto
+from typing import Literal
 
 from msgspec import Struct
 
@@ -14,6 +15,9 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
+
+ChangeableAnswer = Literal["yes", "no", "both"]
+"""Which answer an unknown could reverse: `yes` if it only adds pods or obstacles, `no` if it only frees capacity."""
 
 
 class Weight(StrEnum):
@@ -68,6 +72,7 @@ class CheckDefinition(Struct, frozen=True):
         alternative: What to do if the change is meant to stay. It replaces `next_step` beside a fix that undoes it.
         asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
         prominence: Where a screen shows its notes and unknowns.
+        can_change: Which answer its unknowns could reverse, unless the evidence for one says otherwise.
     """
 
     id: str
@@ -81,6 +86,7 @@ class CheckDefinition(Struct, frozen=True):
     alternative: str = ""
     asks_for_edit: bool = False
     prominence: Prominence = Prominence.NORMAL
+    can_change: ChangeableAnswer = "both"
 
     def finding(
         self,
@@ -97,6 +103,7 @@ class CheckDefinition(Struct, frozen=True):
         commands: Iterable[str] = (),
         follows_state: bool = False,
         proposals: Iterable[Proposal] = (),
+        can_change: ChangeableAnswer | None = None,
     ) -> Finding:
         """Return a finding of this check."""
         weight = weight or self.weight
@@ -121,6 +128,7 @@ class CheckDefinition(Struct, frozen=True):
             asides=asides,
             follows_state=follows_state,
             proposals=tuple(proposals),
+            can_change=can_change or self.can_change,
         )
 
 
@@ -144,6 +152,8 @@ class Finding(Struct, frozen=True):
         alternative: Replaces the check's `alternative`.
         follows_state: Whether a headline says what happens to the blocked workload before it gives `message`.
         proposals: `next_step` as alternative changes. One that passes its test becomes a fix.
+        can_change: Which answer it could reverse, if it is an unknown.
+        nothing_evaluated: Whether it is an unknown about manifests from which no pod was derived.
     """
 
     check: CheckDefinition
@@ -162,6 +172,8 @@ class Finding(Struct, frozen=True):
     alternative: str = ""
     follows_state: bool = False
     proposals: tuple[Proposal, ...] = ()
+    can_change: ChangeableAnswer = "both"
+    nothing_evaluated: bool = False
 
     @property
     def full_message(self) -> str:

@@ -9,8 +9,10 @@ from operator import attrgetter
 from pkgutil import iter_modules
 from typing import Any, Final, TypeVar
 
+from msgspec.structs import replace
+
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight
+from kschedctl.findings.finding import ChangeableAnswer, CheckDefinition, Finding, Prominence, Weight
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, SinglePod, Subject
 from kschedctl.simulation.stages import BlockCode, Stage
 
@@ -62,6 +64,7 @@ def register(
     alternative: str = "",
     asks_for_edit: bool = False,
     prominence: Prominence = Prominence.NORMAL,
+    can_change: ChangeableAnswer = "both",
 ) -> CheckDefinition:
     """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
@@ -77,6 +80,7 @@ def register(
         alternative,
         asks_for_edit,
         prominence,
+        can_change,
     )
     return check
 
@@ -138,6 +142,8 @@ def _run_checks_on(subject: Subject) -> Iterator[Finding]:
     _import_checks(with_simulation=type(subject) not in _BASIC_SUBJECTS)
     findings = [finding for sub_subject in subject.parts() for finding in _run_checks_on(sub_subject)]
     findings += (finding for runner in _RUNNERS.get(type(subject), ()) for finding in runner(subject))
+    if isinstance(subject, AppliedObjects) and subject.has_only_skipped_pods:
+        findings = [replace(finding, nothing_evaluated=finding.weight is Weight.UNKNOWN) for finding in findings]
     return (finding for finding in findings if finding.weight is not Weight.NOTE or subject.has_notes)
 
 

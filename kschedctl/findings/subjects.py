@@ -171,6 +171,12 @@ class AppliedObjects(Subject, frozen=True):
     pruned: Sequence[TopLevel] = ()
     prepared: Sequence[TopLevel] = ()
 
+    @property
+    def has_only_skipped_pods(self) -> bool:
+        """Whether any pods of the release would come from objects that were skipped."""
+        release = self.release
+        return bool(release.skipped_counts) and not (release.pods_and_workloads or release.restarted)
+
     @cached_property
     def objections(self) -> list[AdmissionResponse]:
         """The answers to the deploy tool's requests that admission refuses, or may."""

@@ -176,6 +176,13 @@ def required_node_affinity(spec: PodSpec) -> NodeSelector | None:
     return spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
 
 
+def companion_selectors(spec: PodSpec) -> list[LabelSelector | None]:
+    """Return the selectors of the rules through which another pod can make a node feasible for this one."""
+    terms = spec.affinity.pod_affinity.required if spec.affinity and spec.affinity.pod_affinity else ()
+    rules = (rule for rule in spec.topology_spread_constraints if rule.when_unsatisfiable != "ScheduleAnyway")
+    return [*(term.label_selector for term in terms), *(rule.label_selector for rule in rules)]
+
+
 def parse_preferred_terms(
     preferred_terms: Sequence[PreferredSchedulingTerm], field_path: str = ""
 ) -> tuple[tuple[int, NodeTerm], ...]:

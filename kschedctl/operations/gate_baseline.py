@@ -115,7 +115,7 @@ class Baseline(Struct, frozen=True, dict=True):
 
     def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
         """Return the blockers and unknowns that the base revision has too, unless an unknown is about the change."""
-        caveats = [caveat for caveat in caveats if caveat.blocks or caveat.is_open]
+        caveats = [caveat for caveat in caveats if caveat.may_change_answer and not caveat.accepted]
         if self.base is None or self._context is None or not caveats:
             return []
         cluster_input = self.cluster.input

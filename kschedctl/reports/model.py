@@ -8,7 +8,7 @@ from typing import Annotated, Final, Literal, Self, cast
 from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import Place
-from kschedctl.findings.finding import Prominence
+from kschedctl.findings.finding import ChangeableAnswer, Prominence
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
@@ -89,6 +89,11 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     )
     proposals: Proposals = []
     failed_test: FailedTest = ""
+    can_change: Annotated[
+        ChangeableAnswer,
+        doc("The answer that an unknown could reverse. With `yes`, a no stands if a workload `lacksResources`."),
+    ] = "both"
+    nothing_evaluated: Annotated[bool, doc("Whether it is about manifests from which no pod was derived.")] = False
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.
@@ -106,7 +111,18 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     @property
     def is_open(self) -> bool:
         """Whether it keeps the verdict from being yes without making it no."""
-        return self.weight == "unknown" and not self.accepted
+        return self.could_reverse("yes")
+
+    def could_reverse(self, answer: SimulatedAnswer, *, lacks_resources: bool = False) -> bool:
+        """Return whether it makes an answer uncertain.
+
+        Further pods may bring a node label, a device or a volume, so only a no that `lacks_resources` outlasts them.
+        """
+        if self.weight != "unknown" or self.accepted:
+            return False
+        if answer == "yes":
+            return self.can_change != "no"
+        return not (answer == "no" and lacks_resources and self.can_change == "yes")
 
     @property
     def suggests_changes(self) -> bool:
@@ -115,8 +131,9 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
 
     @property
     def voids_pass(self) -> bool:
-        """Whether pods that a drain or failure would displace may be missing, so that a pass means nothing."""
-        return self.is_open and self.stage == "evict" and self.code in (*PARTIAL_INPUT, "no-pods")
+        """Whether pods to apply or to displace may all be missing, so that a pass means nothing."""
+        lacks_displaced_pods = self.stage == "evict" and self.code in (*PARTIAL_INPUT, "no-pods")
+        return self.is_open and (self.nothing_evaluated or lacks_displaced_pods)
 
     @property
     def is_unevaluated(self) -> bool:
@@ -236,6 +253,9 @@ class Blocked(ReportObject, frozen=True, kw_only=True):
     facts: Annotated[
         WorkloadFacts | None, doc("Its nodes, pods and records. Null before 0.10, and after the first 100 entries.")
     ] = None
+    lacks_resources: Annotated[
+        bool, doc("Whether it lacks quota or node capacity that no further pod could make up for.")
+    ] = False
 
     def brief(self) -> Blocked:
         """Return a copy that does not name every node."""

@@ -46,6 +46,7 @@ def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Co
     if scenario.error is not None:
         text = _xml_safe(scenario.error)
         Xml.SubElement(add_case(name="runs", classname=class_name), "error", message=text, type="error").text = text
+    lacks_resources = any(entry.lacks_resources for entry in scenario.causes)
     for caveat in scenario.caveats:
         if caveat.blocks:
             test_case = add_case(name=_xml_safe(caveat.summary), classname=class_name)
@@ -55,7 +56,8 @@ def _build_test_suite(scenario: ScenarioResult, advice: str, allowed_caveats: Co
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
             test_case = add_case(name=text, classname=class_name)
             is_allowed = allowed_caveats is None or caveat.code in (*allowed_caveats, *scenario.allowed_caveats)
-            tag = "skipped" if caveat.accepted or is_allowed else "error"
+            is_doubt = caveat.could_reverse(scenario.simulated_answer(), lacks_resources=lacks_resources)
+            tag = "error" if is_doubt and not is_allowed else "skipped"
             Xml.SubElement(test_case, tag, message=text).text = text
     suite.set("tests", str(len(suite)))
     output = [advice, *(_caveat_line(caveat) for caveat in scenario.caveats if not caveat.blocks)]

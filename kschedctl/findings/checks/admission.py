@@ -107,6 +107,7 @@ SERVICE_ACCOUNT_MISSING = register(
     "the namespace's ServiceAccounts and no pod uses it.",
     "{} was not found",
     "Correct serviceAccountName, or create that ServiceAccount before the pods",
+    can_change="yes",
 )
 RUNTIME_CLASS_MISSING = register(
     "runtime-class-missing",

@@ -9,18 +9,21 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.findings.wording import listed, title_of, titles_of
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.selectors import Selector, companion_selectors, lenient_selector
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.node_upgrades import DRAIN_CONTROLLERS
-from kschedctl.products.podless_kinds import creates_no_pods
+from kschedctl.products.podless_kinds import MACHINE_KINDS, creates_no_pods, podless_kind
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import UNMODELED, UNMODELED_UPDATE
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.workload import WORKLOAD_TYPES, pod_template, user_facing_key
 
 KINDS_NOT_EVALUATED = register(
     "kinds-not-evaluated",
@@ -64,15 +67,31 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
                 next_step=f"Run kschedctl drain on as many of its nodes as {row.concurrency_field} allows",
             )
     if unevaluated_kinds := [
-        (kind, f"{object_count} {kind} ({api_version})")
-        for (api_version, kind), object_count in sorted(skipped_counts.items())
+        (api_version, kind)
+        for api_version, kind in sorted(skipped_counts)
         if _may_create_pods(api_version, kind) and not bundle_kind(api_version, kind)
         if not any(known.is_add_on and known.kind == kind and known.is_in_group_of(api_version) for known in KINDS)
     ]:
+        names = listed(dict.fromkeys(kind for _, kind in unevaluated_kinds))
+        counts = (f"{skipped_counts[version, kind]} {kind} ({version})" for version, kind in unevaluated_kinds)
         yield KINDS_NOT_EVALUATED.finding(
-            f"any pods that an operator creates for {listed(dict(unevaluated_kinds))} objects are not counted",
-            evidence=[f"The manifests have {', '.join(text for _, text in unevaluated_kinds)}."],
+            f"any pods that an operator creates for {names} objects are not counted",
+            evidence=[f"The manifests have {', '.join(counts)}."],
+            can_change="both" if _may_free_capacity(unevaluated_kinds, manifests.cluster.objects) else "yes",
         )
+
+
+def _may_free_capacity(kinds: Sequence[tuple[str, str]], objects: Iterable[TopLevel]) -> bool:
+    """Return whether one of the kinds adds nodes, or has an operator that owns something which an edit may shrink."""
+    if any(podless_kind(api_version, kind, MACHINE_KINDS) for api_version, kind in kinds):
+        return True
+    owner_versions = {owner.api_version for obj in objects for owner in obj.metadata.owner_references}
+    return not {_vendor(api_version) for api_version, _ in kinds}.isdisjoint(map(_vendor, owner_versions))
+
+
+def _vendor(api_version: str) -> str:
+    """Return the domain of an API group. An operator may own its pods through a kind in another of its groups."""
+    return ".".join(api_version.partition("/")[0].split(".")[-2:])
 
 
 def _may_create_pods(api_version: str, kind: str) -> bool:
@@ -123,27 +142,49 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
                 evidence=[f"Its handling of {format_names(unmodeled_fields)} during an update is not simulated."],
             )
     if templates:
-        yield from _kept_pod_findings({user_facing_key(template) for template in templates}, objects)
+        yield from _kept_pod_findings(manifests)
 
 
-def _kept_pod_findings(applied_owner_keys: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterator[Finding]:
+def _kept_pod_findings(manifests: AppliedObjects) -> Iterator[Finding]:
     """Name the applied resources with running pods that the simulation does not replace."""
     from kschedctl.sources.operators.indirect_owners import indirect_owners
 
-    owners = {
-        owner_key
+    objects = manifests.cluster.objects
+    templates = group_pairs((user_facing_key(template), template) for template in manifests.release.embedded_templates)
+    pods_by_owner = group_pairs(
+        (owner_key, pod)
         for pod in objects
         if isinstance(pod, Pod) and not pod.is_terminal
         for kind, name in indirect_owners(pod)
-        if (owner_key := WorkloadKey(kind, pod.namespace, name)) in applied_owner_keys
-        and owner_key != user_facing_key(pod)
-    }
-    for owner in sorted(owners):
+        if (owner_key := WorkloadKey(kind, pod.namespace, name)) in templates and owner_key != user_facing_key(pod)
+    )
+    selectors = set(_counting_selectors([*objects, *manifests.release.objects])) if pods_by_owner else set()
+    for owner in sorted(pods_by_owner):
+        pods = list(_pods_and_templates([*pods_by_owner[owner], *templates[owner]]))
+        is_selected = any(selector.matches(pod.metadata.labels) for selector in selectors for pod in pods)
+        # A real replacement has to follow its volume, unlike the additional pod.
+        has_claims = any(volume.persistent_volume_claim for pod in pods for volume in pod.spec.volumes)
         yield CUSTOM_ROLLOUT.finding(
             f"the existing pods of {title_of(owner)} are counted in addition to its new pods",
             [owner],
             evidence=["Its operator may replace them, or create none if the manifest is unchanged."],
+            can_change="both" if is_selected or has_claims else "no",
         )
+
+
+def _counting_selectors(objects: Sequence[TopLevel]) -> Iterator[Selector]:
+    """Yield the selectors of the rules and PDBs that a surplus pod could satisfy."""
+    yield from (lenient_selector(obj.spec.selector) for obj in objects if isinstance(obj, PodDisruptionBudget))
+    for pod in _pods_and_templates(objects):
+        yield from map(lenient_selector, companion_selectors(pod.spec))
+
+
+def _pods_and_templates(objects: Iterable[TopLevel]) -> Iterator[Pod | PodTemplateSpec]:
+    for obj in objects:
+        if isinstance(obj, Pod):
+            yield obj
+        elif isinstance(obj, WORKLOAD_TYPES):
+            yield pod_template(obj)
 
 
 def _annotated_fields_by_owner(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:

@@ -43,6 +43,7 @@ LATER_PODS_PENDING = register(
     "An applied workload will be scaled up, or its new template will be used later, and those pods would not run.",
     "later pods of {} would not run",
     "Correct the pod template, or free the capacity that it needs, before those pods are created",
+    can_change="yes",
 )
 FOREIGN_SUSPEND = register(
     "foreign-suspend",

@@ -58,6 +58,7 @@ WEBHOOK_UNAVAILABLE = register(
     "A webhook that new pods must pass has no Service or no ready pod.",
     "{} may reject all new pods",
     "Repair the webhook's Service and pods. If its product was uninstalled, delete the webhook configuration",
+    can_change="yes",
 )
 OPERATOR_OWNED = register(
     "operator-owned",

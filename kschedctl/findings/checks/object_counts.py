@@ -38,6 +38,7 @@ QUOTA_OBJECT_COUNT = register(
     "ConfigMaps, Secrets or custom resources.",
     "{} may refuse new objects",
     "Ask the quota's owner to raise the limit, or delete unused objects",
+    can_change="yes",
 )
 
 

@@ -48,6 +48,7 @@ NODE_PRESSURE = register(
     "A new pod goes to a node with disk or PID pressure, whose kubelet admits only critical pods.",
     "the kubelet may reject the pods of {}",
     "Free disk space or process IDs on the node before the release",
+    can_change="yes",
 )
 KUBELET_SUPPORT = register(
     "kubelet-support",
@@ -57,6 +58,7 @@ KUBELET_SUPPORT = register(
     "node pool has it. The answer is no if every kubelet refuses it.",
     "the kubelet may refuse the pods of {}",
     "Remove the setting, or run the pods on nodes that support it",
+    can_change="yes",
 )
 
 _ONLY_ON_LINUX: Final = {"spec.resources": "Only Linux nodes support pod-level resources."}

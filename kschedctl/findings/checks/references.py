@@ -41,6 +41,7 @@ CONFIG_MISSING = register(
     "{} was not found",
     "Correct the name, or create the object before the pods. If a controller creates it, use --allow-caveat "
     "config-missing",
+    can_change="yes",
 )
 PVC_MISSING = register(
     "pvc-missing",

@@ -65,6 +65,7 @@ HPA_LOAD_UNKNOWN = register(
     "current load. After an edit alone, a note if its maximum fits.",
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
+    can_change="yes",
 )
 HPA_MAXIMUM_REACHED = register(
     "hpa-maximum-reached",

@@ -71,6 +71,7 @@ QUOTA_BACKOFF = register(
     "A ResourceQuota rejects a workload's pods for so long that its controller may retry only after many minutes.",
     "a quota may stall {}",
     "Raise the ResourceQuota to cover the old and new pods together",
+    can_change="yes",
 )
 _START_SECONDS: Final = 10
 """The assumed time until a new pod is ready."""

@@ -76,6 +76,7 @@ VOLUME_LIMITS_UNKNOWN = register(
     "Pods with PVCs are placed on new nodes whose attachment limits are unknown.",
     "volume limits were not checked",
     "Base the node type on an existing node with the like field, which copies its limits",
+    can_change="yes",
 )
 PVC_NEVER_BOUND = register(
     "pvc-never-bound",
@@ -92,6 +93,7 @@ PVC_NOT_PROVISIONED = register(
     "No PV matches a WaitForFirstConsumer PVC, and its provisioner refuses its selector or access mode.",
     "{} would get no volume",
     "Provide a PV that matches the PVC, or give the PVC another StorageClass",
+    can_change="yes",
 )
 
 VOLUME_DELETED = register(

@@ -9,8 +9,10 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
 from kschedctl.causes.naming import title
+from kschedctl.causes.reasons import SHORTAGES, main_reason
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import as_clause
+from kschedctl.objects.selectors import companion_selectors
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
 from kschedctl.workloads import WorkloadKey
@@ -66,6 +68,7 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
         stage=None if entry.stage is None else entry.stage.value,
         pods=entry.pod_count or None,
         during=str(entry.during) or None,
+        lacks_resources=_lacks_resources(entry),
         cause=replace(
             words,
             code=str(entry.general_code or cause.code),
@@ -73,6 +76,18 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
             settings=list(entry.settings),
         ),
     )
+
+
+def _lacks_resources(entry: BlockedWorkload) -> bool:
+    """Return whether a workload would stay blocked next to any further pods. A device plugin adds its resource."""
+    from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
+
+    if isinstance(entry.cause, StageCause) and entry.cause.reason.exceeds_quota:
+        return True
+    if not entry.reasons or entry.pod is None or companion_selectors(entry.pod.spec):
+        return False
+    rejection = main_reason(entry.reasons).cause
+    return rejection.code in SHORTAGES and rejection.key in ("cpu", "memory", "ephemeral-storage", "pods", "")
 
 
 def _joined(reason: str, evidence: Sequence[str]) -> str:

@@ -28,17 +28,18 @@ def with_diagnostic(
 ) -> ReportDocument:
     """Return a command's document with its headline, evidence, next steps and doubts."""
     allowed = context.allowed_caveats or ()
-    doubts = ranked_doubts(answer.caveats)
+    doubts = ranked_doubts(answer.caveats, answer.simulated)
     unaccepted = [doubt for doubt in doubts if doubt.code not in allowed]
-    notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat.is_open)]
+    notes = [caveat for caveat in dict.fromkeys(answer.caveats) if not (caveat.blocks or caveat in doubts)]
     losses = [note for note in notes if note.is_loss]
     notes = [note for note in notes if note not in losses]
     is_void = any(doubt.voids_pass for doubt in doubts) and not subject.allows_for_missing_pods
+    is_withheld = context.allowed_caveats is not None and bool(unaccepted)
     if answer.simulated in ("no", "error") or any(caveat.blocks for caveat in answer.caveats):
         headline, diagnostic = _no(subject, answer, doubts, notes)
-    elif answer.simulated == "undecided" or is_void:
+    elif answer.simulated == "undecided" or (is_void and not (is_withheld and doubts[0].nothing_evaluated)):
         headline, diagnostic = _unknown(subject, answer, doubts, notes)
-    elif context.allowed_caveats is not None and unaccepted:
+    elif is_withheld:
         headline, diagnostic = _withheld(subject, answer, unaccepted, notes)
     else:
         headline, diagnostic = _yes(subject, answer, doubts, notes)
@@ -114,9 +115,10 @@ def _withheld(
     """Withhold a yes that strict mode does not accept."""
     headline, diagnostic = _unknown(subject, answer, doubts, notes)
     flags = allow_flags(doubt for doubt in doubts if not is_mistake(doubt))
+    result = f"{subject.result}." if subject.is_observed else f'Otherwise, the answer is "{subject.result}".'
     return headline, replace(
         diagnostic,
-        warnings=[f"{subject.result}." if subject.is_observed else f'Otherwise, the answer is "{subject.result}".'],
+        warnings=[] if doubts[0].nothing_evaluated else [result],
         acceptance=flags and f"To accept the risk, add {flags}",
     )
 
@@ -128,6 +130,8 @@ def _yes(
     minor_doubts = [doubt for doubt in doubts if subject.is_observed or doubt.code in subject.minor_doubts]
     doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
     is_qualified = subject.is_qualified or bool(minor_doubts)
+    # An unknown that could only have reversed a no needs neither the headline nor a step.
+    notes = [replace(note, summary="", next_step="") if note.can_change == "no" else note for note in notes]
     main_caveat = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)
     shown_notes = [note for note in notes if note is not main_caveat and not is_background(note)]
     headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=is_qualified)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Prominence
 from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.grouping import taking_turns
-from kschedctl.reports.model import BlockedCause, Caveat
+from kschedctl.reports.model import BlockedCause, Caveat, SimulatedAnswer
 
 
 def finding_statement(caveat: Caveat) -> Statement:
@@ -41,9 +41,10 @@ def untested_step(instruction: str, commands: Sequence[str]) -> NextStep | None:
     return NextStep.untested(instruction.removesuffix("."), *commands)
 
 
-def ranked_doubts(caveats: Iterable[Caveat]) -> list[Caveat]:
+def ranked_doubts(caveats: Iterable[Caveat], answer: SimulatedAnswer = "yes") -> list[Caveat]:
     """Return the unknowns. Those that leave no answer come first, and then those about particular objects."""
-    doubts = taking_turns(dict.fromkeys(caveat for caveat in caveats if caveat.is_open), lambda caveat: caveat.code)
+    unknowns = dict.fromkeys(caveat for caveat in caveats if caveat.could_reverse(answer))
+    doubts = taking_turns(unknowns, lambda caveat: caveat.code)
     return sorted(doubts, key=_rank)
 
 

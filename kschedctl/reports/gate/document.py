@@ -81,7 +81,7 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     is_withheld = allowed is not None and any(
         caveat.is_open and caveat.code not in allowed for caveat in report.all_caveats()
     )
-    if not report.passed or is_withheld:
+    if not report.passed or is_withheld or any(caveat.voids_pass for caveat in report.all_caveats()):
         return
     is_certain = not any(caveat.is_open for caveat in report.all_caveats())
     if not scenarios[1:]:
