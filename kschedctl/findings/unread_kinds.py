@@ -26,7 +26,7 @@ from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WorkloadKey
 
 _MAX_NAMES: Final = 3
-_WAITING_CODES: Final = (BlockCode.EARLIER_REPLICA, BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE)
+WAITING_CODES: Final = (BlockCode.EARLIER_REPLICA, BlockCode.HELM_HOOK, BlockCode.SYNC_WAVE)
 
 
 class UnreadKind(Struct, frozen=True):
@@ -126,7 +126,7 @@ def pods_that_need_nodes(unscheduled: Sequence[TrackedPod], stalled: Iterable[Wo
 
     def waits_for_unplaced(pod: TrackedPod) -> bool:
         code = pod.reason.code if pod.reason else ""
-        return code in _WAITING_CODES or (code == BlockCode.QUOTA and pod.pod.namespace in namespaces_with_held_quota)
+        return code in WAITING_CODES or (code == BlockCode.QUOTA and pod.pod.namespace in namespaces_with_held_quota)
 
     return [*unplaced, *filter(waits_for_unplaced, unscheduled)] if unplaced else []
 

@@ -23,6 +23,7 @@ from kschedctl.causes.stages.gangs import gang_wordings
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.kinds import NOT_JUDGED
+from kschedctl.findings.unread_kinds import WAITING_CODES
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.pod import Pod
@@ -128,6 +129,9 @@ def named_by_findings(
     # If the Nodes could not be read, their absence is no cause.
     has_unevaluated = any(caveat.code == NOT_JUDGED.id for caveat in caveats)
     unplaced = {key for key, entry in simulated.items() if has_unevaluated and _found_no_nodes(entry)}
+    if unplaced and any(caveat.code == BlockCode.QUOTA and caveat.blocks for caveat in caveats):
+        # That check has let the pods start, so it knows better who would wait for them or for their quota.
+        unplaced |= {key for key, entry in simulated.items() if entry.cause.code in (*WAITING_CODES, BlockCode.QUOTA)}
     simulated = {key: entry for key, entry in simulated.items() if key not in unplaced}
     entries = []
     for key, blockers in _blockers_by_workload(findings).items():

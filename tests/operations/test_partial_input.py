@@ -172,3 +172,30 @@ def test_pod_that_may_finish_proves_no_lack_of_quota(restart_policy, verdict):
     other = m.pod("other", m.pod_spec(100, nodeName="a1", restartPolicy=restart_policy))
 
     assert rollout_report("simulate -f", [], 450, {}, [other])["verdict"] == verdict
+
+
+def hook(cpu):
+    job = m.manifest("batch/v1", "Job", "migrate", m.NAMESPACE)
+    job["metadata"]["annotations"] = {"helm.sh/hook": "pre-install,pre-upgrade"}
+    return job | {"spec": {"template": {"spec": m.pod_spec(cpu, restartPolicy="Never")}}}
+
+
+LATER_STEPS = {
+    "more replicas": ([m.deployment("web", 12, m.pod_spec(200))], 2400),
+    "ordered replicas": ([m.stateful_set("db", 4, m.pod_spec(500))], 2800),
+    "after a hook": ([hook(700), m.deployment("new", 4, m.pod_spec(500))], 2800),
+    "surge pod": ([m.deployment("web", 3, m.pod_spec(700))], 2300),
+}
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("release", "needed"), LATER_STEPS.values(), ids=LATER_STEPS)
+def test_advised_quota_is_the_least_that_lets_every_step_pass(release, needed):
+    def report(cpu):
+        objects = [s.aged(obj, 60) for obj in app("web", "a1", "a1", "a1", "a1", cpu=200)]
+        snapshot = namespace_snapshot([*objects, m.quota({"requests.cpu": f"{cpu}m"})])
+        return cli.ask_json("gate --no-fixes -n shop", snapshot, release, exit_codes=cli.ANY_VERDICT).report
+
+    assert f"{needed}m" in report(1600)["blocked"][0]["cause"]["nextStep"]
+    assert report(needed - 1)["verdict"] == "no"
+    assert report(needed)["verdict"] == "unknown"

@@ -1,121 +1,97 @@
-"""Check rollouts against their quotas if the input has no Nodes.
+"""Check changes against their quotas if the input has no Nodes.
 
-No new pod starts then, so the simulation stops at a rollout's first step. But on any nodes, its last pod can be
-created only if the quota holds all new pods at once.
+No new pod starts then, so rollouts, StatefulSets and hooks stop at their first step. A second simulation, in which
+every pod gets a node, shows whether a quota stops a later one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import Final
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.quota import total_usage
-from kschedctl.admission.refused_fields import quota_settings
+from msgspec.structs import replace
+
 from kschedctl.findings.checks.quotas import QUOTA_EXCEEDED
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.registry import runs_on
 from kschedctl.findings.subjects import SettledCluster
-from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.pod import Pod
-from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_quantity
-from kschedctl.simulation.quota import multiply
-from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set_update import update_partition
+from kschedctl.simulation.controllers.unread_nodes import UnreadNodes
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.store import Store
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, quota_blocked_pods
+from kschedctl.whatif.simulate import SimulationResult, start_simulator
+from kschedctl.workloads import WorkloadKey, workload_key
 
-if TYPE_CHECKING:
-    from kschedctl.whatif.simulate import SimulationResult
+_OTHER_SEEDS: Final = (1, 2, 3)
+_MAX_REPLICAS: Final = 5_000
+"""Further replicas of a workload are only counted."""
 
 
 @runs_on(SettledCluster)
-def rollouts_beyond_quota(settled: SettledCluster) -> Iterator[Finding]:
-    """Report the rollouts that wait for Nodes, and that a quota would stop later."""
+def later_steps_beyond_quota(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the workloads that wait for Nodes, and that a quota would stop later."""
     result = settled.result
-    if not (result.stuck_rollouts and settled.cluster.lacks_nodes(result.session)):
+    has_quota = bool(result.api_state.all(ResourceQuota))
+    if not (has_quota and settled.cluster.lacks_nodes(result.session) and settled.unevaluated):
         return
-    steps = result.api_state.release_steps
-    if any(step.pruned or any(isinstance(obj, ROLLOUT_KINDS) for obj in step.objects) for step in steps):
-        return  # the rest of the release may free quota
-    stalled = {rollout.workload for rollout in result.stuck_rollouts}
-    new_pods = {
-        task.workload: task.record.pod
-        for task in result.unscheduled
-        if task.workload in stalled and task.name in settled.unevaluated and task.record and not task.was_pending
-        if _replaces_all_pods(result.api_state.ownership.workload(task.workload))
-    }
-    for namespace in sorted({key.namespace for key in new_pods}):
-        own_pods = {key: pod for key, pod in new_pods.items() if key.namespace == namespace}
-        passing_pods = _passing_pods(result, namespace, stalled)
-        for quota in result.session.quotas.quotas_in(namespace):
-            if finding := _exceeded_quota(result, quota, own_pods, passing_pods):
-                yield finding
+    decided = {task.workload for task in result.not_created if task.name not in settled.unevaluated}
+    trial = _on_unread_nodes(result, 0)
+    refused = [task for task in trial.unscheduled if task.blocked_by_quota]
+    if decided.issuperset(task.workload for task in refused):
+        return
+    # Rollouts race for a quota, so they may all finish in another order.
+    if not all(_on_unread_nodes(result, seed).not_created for seed in _OTHER_SEEDS):
+        return
+    tasks_by_quota = group_pairs(
+        (task.blocked.blocker, task) for task in refused if task.blocked and task.blocked.blocker
+    )
+    for quota, tasks in tasks_by_quota.items():
+        yield _refusal(trial, quota, tasks)
 
 
-def _replaces_all_pods(workload: Workload | None) -> bool:
-    return isinstance(workload, Deployment) or (isinstance(workload, StatefulSet) and not update_partition(workload))
+def _on_unread_nodes(result: SimulationResult, seed: int) -> SimulationResult:
+    spec = replace(
+        result.spec, order=EventOrder(seed), replay=None, measures_slack=False, min_pods_per_workload=_MAX_REPLICAS
+    )
+    simulator = start_simulator(result.base_session, result.session.scheduler.options, spec)
+    simulator.settle(UnreadNodes(simulator.informer))
+    return SimulationResult(simulator, spec, result.base_session)
 
 
-def _passing_pods(result: SimulationResult, namespace: str, stalled: set[WorkloadKey]) -> list[AdmittedPod]:
-    """Return the pods that may be gone by the end of the rollouts."""
-    api_state = result.api_state
+def _refusal(trial: SimulationResult, quota: WorkloadKey, tasks: Sequence[TrackedPod]) -> Finding:
+    from kschedctl.causes.stages.quota import increase_advice  # only a refusal needs them
+    from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
 
-    def may_end(pod: Pod) -> bool:
-        may_finish = pod.spec.restart_policy in ("Never", "OnFailure")
-        return may_finish or pod.is_terminating or api_state.workload_of(pod) in stalled
-
-    pods = (pod for pod in api_state.all(Pod) if pod.namespace == namespace and not pod.is_terminal and may_end(pod))
-    return list(map(result.session.admission.admit_existing, pods))
-
-
-def _exceeded_quota(
-    result: SimulationResult,
-    quota: ResourceQuota,
-    new_pods: Mapping[WorkloadKey, AdmittedPod],
-    passing_pods: Sequence[AdmittedPod],
-) -> Finding | None:
-    """Report a quota that is exceeded whichever of its namespace's rollouts finishes last."""
-    workloads = {key: workload for key in new_pods if (workload := result.api_state.ownership.workload(key))}
-    counts = {key: replica_count(workload) or 0 for key, workload in workloads.items()}
-    usage_per_pod = {key: total_usage(quota, [new_pods[key]]) for key in workloads}
-    freed = total_usage(quota, passing_pods)
-    for name, used in result.session.quotas.used(quota).items():
-        keys = [key for key in workloads if counts[key] and usage_per_pod[key][name] > ZERO]
-        if not keys:
-            continue
-        overlap = min(_last_old_usage(result, workloads[key], quota, name) for key in keys)
-        needed = sum((multiply(usage_per_pod[key][name], counts[key]) for key in keys), used - freed[name] + overlap)
-        hard_limit = parse_quantity(quota.spec.hard[name])
-        if needed > max(hard_limit, used):
-            pods = plural(sum(counts[key] for key in keys), "new pod") + " and the last old one" * (overlap > ZERO)
-            amount = f"{name}: {format_quantity(name, str(needed))}"
-            names = format_names([key.full_name for key in keys])
-            return QUOTA_EXCEEDED.finding(
-                f"ResourceQuota {quota.full_name} would stop the rollout of {names} partway",
-                [workload_key(quota)],
-                blocks=keys,
-                evidence=[
-                    f"With {pods}, the namespace needs {amount}, but the quota allows "
-                    f"{format_quantity(name, str(hard_limit))}."
-                ],
-                next_step=f"Raise ResourceQuota {quota.full_name} to at least {amount}, or lower the requests",
-                settings=quota_settings(quota, [name], new_pods[keys[0]].spec),
-            )
-    return None
-
-
-def _last_old_usage(result: SimulationResult, workload: Workload, quota: ResourceQuota, name: str) -> Quantity:
-    """Return the least that old pods use when the last new pod is created. With maxUnavailable: 0, one still runs."""
-    if not (isinstance(workload, Deployment) and is_rolling_update(workload)):
-        return ZERO
-    replicas = replica_count(workload) or 0
-    _, max_unavailable = resolve_fenceposts(workload, replicas)
-    old_pods = [pod for pod in result.api_state.pods_of(workload) if pod.spec.node_name and not pod.is_terminating]
-    if max_unavailable or len(old_pods) < replicas or not all(map(is_ready, old_pods)):
-        return ZERO
-    return min(total_usage(quota, [result.session.admission.admit_existing(pod)])[name] for pod in old_pods)
+    reason = tasks[0].blocked
+    assert reason is not None
+    store = Store(trial.api_state.objects_except(trial.api_state.uncreated_pods))
+    uncreated = group_pairs((task.workload, task) for task in trial.not_created)
+    # The first pod of a rollout is a new one.
+    pods = {task.workload: task.pod for task in reversed(tasks)}
+    demands = [
+        demand
+        for key, pod in pods.items()
+        if (workload := store.ownership.workload(key))
+        and (demand := quota_demand(workload, pod, pod_count(uncreated[key]), (), store, trial.session))
+    ]
+    exceeded = trial.session.quotas.exceeded_limits(quota_blocked_pods(trial.unscheduled))
+    peaks = list(limits_exceeded_at_peak(demands, trial.session)) if demands else []
+    limits = {limit.name: limit for own, limit in (*exceeded, *peaks) if workload_key(own) == quota}
+    needed = {name: str(limit.used + limit.requested) for name, limit in limits.items()}
+    evidence = [
+        f"The namespace would need {name}: {format_quantity(name, needed[name])}, "
+        f"but the quota allows {limit.formatted_amounts[0]}."
+        for name, limit in limits.items()
+    ]
+    return QUOTA_EXCEEDED.finding(
+        f"{quota.in_words} would stop {format_names([key.full_name for key in sorted(pods)])} partway",
+        [quota],
+        blocks=sorted(pods),
+        evidence=evidence or [f"A pod lacks {reason.text}."],
+        next_step=increase_advice(quota.in_words, needed) if limits else "Set what the quota requires",
+        settings=reason.settings,
+    )

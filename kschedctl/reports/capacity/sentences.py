@@ -81,7 +81,7 @@ def assumptions(report: Capacity) -> Iterator[str]:
     for daemon_set in report.daemons:
         nodes_text = count_of_total(daemon_set.placed, daemon_set.wanted, "node")
         yield f"DaemonSet {short_title(daemon_set.workload)} is scheduled first, on {nodes_text}."
-    for reach in report.autoscalers:
+    for reach in () if report.cluster.unevaluated else report.autoscalers:
         yield f"{_reach_text(reach, is_limited=report.limit is not None)}."
     if report.headroom:
         yield f"The headroom of {', '.join(report.headroom)} is kept free on every node."
