@@ -35,7 +35,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
 from kschedctl.whatif.changes.losses import with_price_of_restart
-from kschedctl.workloads import replica_count
+from kschedctl.workloads import replica_count, workload_key
 from kschedctl.workloads.deployment import resolve_fenceposts
 from kschedctl.workloads.readiness import is_ready
 
@@ -98,6 +98,8 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 overhead = overhead_evidence(totals[0].name, spec)
                 background += overhead
                 side_issues += overhead if is_overdrawn or too_large else ()
+        if shortages and not (too_large or holds_no_pod):
+            background += self._usage_today(shortages[0], cluster)
         states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
         cause = replace(
             cause,
@@ -108,6 +110,17 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             states_growth=states_growth,
         )
         return cause if too_large else cause._with_remaining_pods(entry, cluster)
+
+    def _usage_today(self, limit: QuotaShortage, cluster: SettledState) -> Iterator[str]:
+        """Give the usage in the input, if the simulation has added to it before the quota refused a pod."""
+        if cluster.result is None:
+            return
+        ledger = cluster.result.base_session.quotas
+        for quota in ledger.quotas_in(self.workload.namespace):
+            used = ledger.used(quota).get(limit.name, limit.used)
+            if workload_key(quota) == self.reason.blocker and used < limit.used:
+                amount = format_quantity(limit.name, str(used))
+                yield f"The usage is {amount} today, and the rest comes from simulated pods."
 
     def _with_remaining_pods(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return a copy whose advice also covers the pods that the workload's rollout has not requested yet."""
