@@ -1,4 +1,4 @@
-"""Digests of the unread fields that may not change, or whose change replaces nodes, by field path.
+"""Digests of the unread fields that may not change, or whose change replaces nodes or adds pods, by field path.
 
 A digest is the same for a manifest and for the object that the API server stores for it. It has only 16 bits, so that
 it fits many values of a field that holds a secret. Redaction drops it.
@@ -27,6 +27,7 @@ from kschedctl.objects.template_digest import (
     compute_digest,
     normalized,
 )
+from kschedctl.objects.workload_autoscalers import THRESHOLD, ScaledObject
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -36,7 +37,7 @@ IMMUTABLE_SETTINGS: Final[Mapping[type, tuple[str, ...]]] = {
     PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs"),
 }
 _DIGESTED_TYPES: Final = frozenset(
-    {Pod, Job, StatefulSet, NodePool, Ec2NodeClass, PersistentVolumeClaim, *IMMUTABLE_SETTINGS}
+    {Pod, Job, StatefulSet, NodePool, Ec2NodeClass, PersistentVolumeClaim, ScaledObject, *IMMUTABLE_SETTINGS}
 )
 APPLIED_VALUES: Final = "lastApplied"
 """The key for how many values of a bare Pod `kubectl apply` has set. It would remove those that a manifest omits."""
@@ -198,7 +199,20 @@ def _unread_fields(obj: TopLevel, spec: Mapping[str, Any]) -> dict[str, object] 
         case Ec2NodeClass() if "subnetSelectorTerms" in spec:  # the CRD requires it
             spec = {**spec, "metadataOptions": _DEFAULT_METADATA_OPTIONS | (spec.get("metadataOptions") or {})}
             return {f"spec.{name}": _unordered(value) for name, value in spec.items()}
+        case ScaledObject():
+            return {trigger_path(index): _amounts(trigger) for index, trigger in enumerate(spec["triggers"])}
     return None
+
+
+def trigger_path(index: int) -> str:
+    """Return the key of the digest of a KEDA trigger."""
+    return f"spec.triggers[{index}].metadata"
+
+
+def _amounts(trigger: Mapping[str, Any]) -> list[str]:
+    """Return the settings of a KEDA trigger that could be its threshold. The others can hold credentials."""
+    settings = (trigger.get("metadata") or {}).items()
+    return sorted(f"{name}={value}" for name, value in settings if THRESHOLD.fullmatch(str(value)))
 
 
 def _pod_fields(spec: Mapping[str, Any]) -> dict[str, object]:

@@ -21,7 +21,7 @@ from kschedctl.objects.meta import (
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
 KEDA_DEFAULT_MAX: Final = 100
-_THRESHOLD: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,9})?(m|k|[MG]|[KMG]i)?")
+THRESHOLD: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,9})?(m|k|[MG]|[KMG]i)?")
 
 
 class AutoscalerTarget(KubeObject, frozen=True):
@@ -162,7 +162,7 @@ class KedaTriggerMetadata(OpaqueField, frozen=True):
     def thresholds(self) -> dict[str, str]:
         """The thresholds that are set to an amount, by field."""
         texts = {name: str(getattr(self, name)).removesuffix(".0") for name in _THRESHOLD_FIELDS}
-        return {name: text for name, text in texts.items() if _THRESHOLD.fullmatch(text)}
+        return {name: text for name, text in texts.items() if THRESHOLD.fullmatch(text)}
 
 
 _THRESHOLD_FIELDS: Final = tuple(

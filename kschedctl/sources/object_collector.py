@@ -22,6 +22,7 @@ from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
+from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, evidence_note, malformed_note
@@ -349,8 +350,8 @@ class ObjectCollector(CollectedObjects):
             return obj
         if self.check_fields:
             # Validation digests the other kinds itself, and only if they exist.
-            is_karpenter = isinstance(obj, NodePool | Ec2NodeClass)
-            return with_field_digests(obj, source) if is_karpenter else with_autoscaler_command(obj, source)
+            is_compared = isinstance(obj, NodePool | Ec2NodeClass | ScaledObject)
+            return with_field_digests(obj, source) if is_compared else with_autoscaler_command(obj, source)
         if obj.__class__ is Pod:
             self._bare_pod_count += not obj.metadata.owner_references
             return with_field_digests(obj, source) if self._bare_pod_count <= _MAX_DIGESTED_PODS else obj

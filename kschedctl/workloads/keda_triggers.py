@@ -7,10 +7,11 @@ trigger's position, such as `s0-prometheus`. The status of the live HPA has the 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from kschedctl.objects.field_digests import trigger_path
 from kschedctl.objects.workload_autoscalers import (
     AutoscalerMetric,
     CustomMetric,
@@ -30,9 +31,9 @@ def generated_hpa_versions(
     live = live or HorizontalPodAutoscaler()
     live_sources = {label: _live_source(live, index) for index, label, _ in _load_triggers(old)}
 
-    def generated_hpa(scaler: ScaledObject) -> HorizontalPodAutoscaler:
+    def generated_hpa(scaler: ScaledObject, sources: Mapping[str, CustomMetric | None]) -> HorizontalPodAutoscaler:
         metrics = tuple(
-            _metric(trigger, live_sources.get(label) or CustomMetric(MetricIdentifier(label)))
+            _metric(trigger, sources.get(label) or CustomMetric(MetricIdentifier(label)))
             for _, label, trigger in _load_triggers(scaler)
         )
         spec = replace(
@@ -44,8 +45,10 @@ def generated_hpa_versions(
         )
         return HorizontalPodAutoscaler(spec=spec, status=live.status)
 
-    before = generated_hpa(old)
-    after = generated_hpa(new)
+    before = generated_hpa(old, live_sources)
+    # Without its threshold, an edited trigger is as unknown as a new one.
+    unread = {label: CustomMetric(MetricIdentifier(f"edited {label}")) for label in _unread_edits(old, new)}
+    after = generated_hpa(new, live_sources | unread)
     # A ScaledObject must have a trigger, but older snapshots keep none with its type.
     has_triggers = any(trigger.type for trigger in old.spec.triggers)
     return (before, after) if has_triggers and after.spec.metrics and before != after else None
@@ -60,13 +63,28 @@ def _load_triggers(scaler: ScaledObject) -> Iterator[tuple[int, str, KedaTrigger
             yield index, f"{trigger.type} {counts[trigger.type]}", trigger
 
 
+def _unread_edits(old: ScaledObject, new: ScaledObject) -> Iterator[str]:
+    """Yield the label of each trigger whose amounts have changed, and whose new threshold is not known."""
+    has_digests = None not in (old.metadata.kschedctl_digests, new.metadata.kschedctl_digests)
+
+    def settings(scaler: ScaledObject, index: int) -> object:
+        trigger = scaler.spec.triggers[index]
+        digest = has_digests and (scaler.metadata.kschedctl_digests or {}).get(trigger_path(index))
+        return trigger.metadata.thresholds, trigger.metric_type or "AverageValue", digest
+
+    old_settings = {label: settings(old, index) for index, label, _ in _load_triggers(old)}
+    for index, label, trigger in _load_triggers(new):
+        if _target(trigger) is None and settings(new, index) != old_settings.get(label):
+            yield label
+
+
 def _live_source(live: HorizontalPodAutoscaler, index: int) -> CustomMetric | None:
     sources = filter(None, (metric.external for metric in live.spec.metrics))
     return next((source for source in sources if source.metric.name.startswith(f"s{index}-")), None)
 
 
 def _metric(trigger: KedaTrigger, source: CustomMetric) -> AutoscalerMetric:
-    """Return a trigger's metric. If its threshold is a default or is not read, the live target stays."""
+    """Return a trigger's metric. If its threshold is a default or is not read, that of `source` stays."""
     target = _target(trigger)
     if trigger.type not in ("cpu", "memory"):
         return AutoscalerMetric(external=replace(source, target=target or source.target))

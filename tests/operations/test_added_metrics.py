@@ -157,3 +157,27 @@ def test_patch_of_a_threshold_in_a_snapshot(threshold, verdict):
 
     assert "sum(jobs)" not in Path("snapshot.json").read_text()
     assert report["verdict"] == verdict
+
+
+HUB = {"unprocessedEventThreshold": "100", "consumerGroup": "web"}
+UNREAD_EDITS = {
+    "unlisted name": (HUB, HUB | {"unprocessedEventThreshold": "10"}, 30, IS_UNKNOWN),
+    "the maximum fits": (HUB, HUB | {"unprocessedEventThreshold": "10"}, FITTING_MAXIMUM, PASSES),
+    "unchanged": (HUB, HUB, 30, PASSES),
+    "no number changes": (HUB, HUB | {"consumerGroup": "shop"}, 30, PASSES),
+    "unlisted name is removed": (HUB, {}, 30, IS_UNKNOWN),
+    "unlisted name is added": ({}, HUB, 30, IS_UNKNOWN),
+    "listed name is removed": ({"queueLength": "100"}, {}, 30, IS_UNKNOWN),
+}
+
+
+@pytest.mark.slow(keep=3)
+@pytest.mark.parametrize("command", ["gate -f", "simulate --patch"])
+@pytest.mark.parametrize(("old", "new", "maximum", "expected"), UNREAD_EDITS.values(), ids=UNREAD_EDITS)
+def test_edit_of_an_unread_threshold_is_unknown(command, old, new, maximum, expected):
+    write_list("cluster.json", [*BASE, WEB, scaled_object(trigger("hub", **old), maximum=maximum)])
+    cli.run("snapshot", "convert", "cluster.json", "-o", "snapshot.json")
+    Path("new.json").write_text(json.dumps(scaled_object(trigger("hub", **new), maximum=maximum)))
+    report = cli.run(*command.split(), "new.json", "-c", "snapshot.json", "--no-fixes", "-o", "json").report
+
+    assert (report["verdict"], open_findings(report)) == expected

@@ -204,7 +204,7 @@ def _edits_without_load(simulator: Simulator, edited: Sequence[tuple[Workload, R
             f"with its new settings, {source} may add replicas to {title_of(key)}",
             [key],
             evidence=[
-                "The cluster has not recorded the load for those settings.",
+                "The input does not show how many replicas those settings ask for.",
                 f"It can go from {replica_count(workload)} to {bounds.maximum} replicas, and {outlook}.",
             ],
             weight=unknown_if(not fits),
