@@ -106,6 +106,7 @@ def project(*namespaces, name="retail", **spec):
         (project("!kube-system"), "rendered"),
         (project("*", namespaceResourceBlacklist=[{"group": "apps", "kind": "*"}]), "not-permitted"),
         (project("*", namespaceResourceWhitelist=[{"group": "", "kind": "*"}]), "not-permitted"),
+        (project("*", namespaceResourceWhitelist=[]), "not-permitted"),
         (project("*", name="renamed"), "uncertain"),
     ],
 )

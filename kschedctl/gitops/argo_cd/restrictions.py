@@ -116,7 +116,7 @@ def _permits_kind(project: Object, obj: Object) -> bool:
     def is_in(list_name: str) -> bool:
         return any(_selects(entry, obj) for entry in get(project, list_name, []))
 
-    is_listed = not project.get("namespaceResourceWhitelist") or is_in("namespaceResourceWhitelist")
+    is_listed = project.get("namespaceResourceWhitelist") is None or is_in("namespaceResourceWhitelist")
     in_namespace = is_listed and not is_in("namespaceResourceBlacklist")
     in_cluster = is_in("clusterResourceWhitelist") and not is_in("clusterResourceBlacklist")
     if _is_namespaced(obj):
