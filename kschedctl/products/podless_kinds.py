@@ -18,6 +18,7 @@ class PodlessKinds(ProductFact, frozen=True):
         engine: The name of the policy engine that runs such rules.
         value_path: Where a rule has the value for the field that its `mutation_key` names, if it names one.
         generation_key: The key of a rule that creates objects of some `kind`, if it can have one.
+        actions_key: The key that lists what a policy does about a violation. Without it, the policy denies.
     """
 
     groups: str
@@ -26,6 +27,7 @@ class PodlessKinds(ProductFact, frozen=True):
     generation_key: str = ""
     engine: str = "policy"
     value_path: tuple[str, ...] = ()
+    actions_key: str = ""
 
 
 PODLESS_KINDS: Final = (
@@ -78,6 +80,14 @@ PODLESS_KINDS: Final = (
         generation_key="generate",
         source="kyverno/kyverno v1.19.0: config/crds/kyverno",
     ),
+    PodlessKinds(
+        "policies.kyverno.io",
+        "*ValidatingPolicy",
+        engine="Kyverno",
+        actions_key="validationActions",
+        source="kyverno/kyverno d2a916434: config/crds/policies.kyverno.io/",
+    ),
+    PodlessKinds("policies.kyverno.io", "PolicyException", source="kyverno/kyverno cedf71ddb: config/crds/"),
     PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
     PodlessKinds("policy.linkerd.io", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
     PodlessKinds("metallb.io", "B* Community IPAddressPool L2*", source="metallb/metallb 7938d3f89: config/crd/"),
@@ -136,6 +146,7 @@ PODLESS_KINDS: Final = (
     ),
     PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik-helm-chart v41.3.0: traefik/crds/"),
     PodlessKinds("trust.cert-manager.io", source="cert-manager/trust-manager fc1b53ddc: deploy/crds/"),
+    PodlessKinds("velero.io", "*Location Schedule", source="vmware-tanzu/velero b135abf48: config/crd/v1/bases/"),
 )
 MACHINE_KINDS: Final = (
     PodlessKinds(

@@ -40,3 +40,14 @@ REFUSING_SHARED_FILE_SYSTEMS: Final = (
     ),
 )
 """These disks support ReadWriteMany only as raw block devices."""
+
+USUALLY_ON_ONE_NODE: Final = (
+    ProvisionerPattern(r"\blocal-path\b", source="rancher/local-path-provisioner 000a2a3dd9: provisioner.go"),
+    ProvisionerPattern(
+        r"^ebs\.csi\.eks\.amazonaws\.com$", source="https://github.com/kubernetes-sigs/aws-ebs-csi-driver/issues/2331"
+    ),
+)
+"""These probably refuse a file system for several nodes.
+
+local-path accepts one if its ConfigMap has a sharedFileSystemPath. For EKS Auto Mode, it is inferred from EBS.
+"""

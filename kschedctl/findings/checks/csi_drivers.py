@@ -1,11 +1,13 @@
-"""Check that the cluster has the CSI drivers of the volumes that a release adds."""
+"""Check that the cluster has the CSI drivers and provisioners of the volumes that a release adds."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.checks.failed_lists import failed_list_findings
+from kschedctl.findings.checks.volumes import PVC_NOT_PROVISIONED
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
@@ -17,12 +19,17 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiDriver, CsiNode, PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.volumes.claims import claim_class_name, claim_uses
-from kschedctl.scheduler.volumes.csi_migration import in_tree_plugin
+from kschedctl.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER, in_tree_plugin
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.simulation.provisioner_refusals import simulated_volume_name
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import Store
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import key_of
 
 CSI_DRIVER_ABSENT = register(
     "csi-driver-absent",
@@ -69,6 +76,84 @@ def absent_csi_drivers(created: CreatedPods) -> Iterator[Finding]:
         )
 
 
+@runs_on(CreatedPods)
+def doubtful_provisioners(created: CreatedPods) -> Iterator[Finding]:
+    """Report the PVCs of the manifests' pods that need a new volume, and whose provisioner may create none."""
+    objects = created.session.cluster.objects
+    claims = group_pairs(
+        ((claim_class_name(claim), _is_shared(claim)), (requested.workload, claim))
+        for requested in created.cached(requested_pods)
+        if requested.is_needed and isinstance(requested.pod.spec, ManifestPodSpec)
+        for use in claim_uses(requested.pod)
+        if (claim := objects.find(PersistentVolumeClaim, use.key.name, use.key.namespace))
+        and claim.spec.volume_name in ("", simulated_volume_name(claim))
+    )
+    for (class_name, is_shared), uses in claims.items():
+        storage_class = objects.find(StorageClass, class_name)
+        if storage_class is None or not (doubt := _provisioner_doubt(storage_class, created, is_shared=is_shared)):
+            continue
+        from kschedctl.causes.volumes.refused_claims import has_matching_volume  # few PVCs need it
+
+        if workloads := [
+            key for key, claim in uses if claim.spec.volume_name or not has_matching_volume(claim, objects)
+        ]:
+            yield PVC_NOT_PROVISIONED.finding(
+                doubt, [*dict.fromkeys(workloads), key_of(storage_class)], weight=Weight.UNKNOWN
+            )
+
+
+def _is_shared(claim: PersistentVolumeClaim) -> bool:
+    return claim.spec.volume_mode != "Block" and any(mode.endswith("Many") for mode in claim.spec.access_modes)
+
+
+def _provisioner_doubt(storage_class: StorageClass, created: CreatedPods, *, is_shared: bool) -> Wording | None:
+    from kschedctl.products.provisioners import USUALLY_ON_ONE_NODE  # few pods need a new volume
+
+    name = storage_class.provisioner
+    loaded = loaded_records(created.session.autoscaling.loaded).store
+    if _is_unseen(name, created, loaded):
+        plugin = PLUGIN_BY_PROVISIONER.get(name)
+        return Wording(
+            f"nothing shows that {name}, the provisioner of StorageClass {storage_class.name}, is installed",
+            (f"It needs the CSI driver {plugin.driver}, which no node has registered.",) if plugin else (),
+            "Install the provisioner, or use a StorageClass that works in this cluster",
+        )
+    if not (is_shared and any(re.search(row.pattern, name) for row in USUALLY_ON_ONE_NODE)):
+        return None
+    # A provisioner names its volumes after the PVC's UID, which tells them from handwritten ones.
+    provisioned = (claim for claim in loaded.all(PersistentVolumeClaim) if claim.spec.volume_name.startswith("pvc-"))
+    if any(_is_shared(claim) and claim_class_name(claim) == storage_class.name for claim in provisioned):
+        return None
+    return Wording(
+        f"StorageClass {storage_class.name} probably offers no volume that several nodes can mount",
+        (f"A new PVC asks for one, and {name} has created none for this class so far.",),
+        "Give the PVC a StorageClass for shared files, such as NFS, or ReadWriteOnce if one node is enough",
+    )
+
+
+def _is_unseen(provisioner: str, created: CreatedPods, loaded: Store) -> bool:
+    """Return whether neither the cluster nor the release shows a provisioner that `absent_csi_drivers` leaves out."""
+    if (
+        provisioner in ("", NO_PROVISIONER)
+        or _is_csi_name(provisioner)
+        or not created.cluster.cached(_shows_registrations)
+    ):
+        return False
+    if plugin := PLUGIN_BY_PROVISIONER.get(provisioner):  # clouds ship such a class even without its driver
+        return plugin.driver not in _installed_drivers(created)
+    known = _installed_drivers(created).union(other.provisioner for other in loaded.all(StorageClass))
+    if provisioner in known:
+        return False
+    # One that is no CSI driver is an ordinary workload. It gets its name as a setting, or has it in its image.
+    release = created.session.admission_inputs.release
+    documents = release.documents_by_id()
+    if any(provisioner in str(documents.get(id(obj))) for obj in release.pods_and_workloads):
+        return False
+    specs = (record.pod.spec for record in created.session.cluster.pods.records)
+    images = {container.image for spec in specs for container in spec.containers}
+    return not any("provisioner" in image and provisioner.rpartition("/")[2] in image for image in images)
+
+
 @runs_on(SettledCluster)
 def arriving_csi_drivers(settled: SettledCluster) -> Iterator[Finding]:
     """Report the pending pods whose in-tree volume waits for the node label of a driver that the changes install."""
@@ -109,13 +194,21 @@ def _driver_of_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> str:
     if volume is not None and volume_driver != driver:
         return volume_driver
     # A provisioner need not be a CSI driver, although its simulated PVs name it as one. Only its name can tell.
-    return driver if "csi" in driver and "/" not in driver else ""
+    return driver if _is_csi_name(driver) else ""
+
+
+def _is_csi_name(provisioner: str) -> bool:
+    return "csi" in provisioner and "/" not in provisioner
 
 
 def _shows_drivers(cluster: ClusterInput) -> bool:
     """Return whether the input lists all drivers under their real names. A handwritten CSINode may omit some."""
     unread_kinds = {*cluster.absent, *cluster.gaps, *cluster.unstored}
-    if not unread_kinds.isdisjoint({CsiNode, CsiDriver}) or any(header.redacted for header in cluster.headers):
+    return unread_kinds.isdisjoint({CsiNode, CsiDriver}) and _shows_registrations(cluster)
+
+
+def _shows_registrations(cluster: ClusterInput) -> bool:
+    if any(header.redacted for header in cluster.headers):
         return False
     return any(type(obj) is CsiNode and not obj.metadata.is_handwritten for obj in cluster.objects)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
@@ -77,8 +78,19 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
         yield KINDS_NOT_EVALUATED.finding(
             f"any pods that an operator creates for {names} objects are not counted",
             evidence=[f"The manifests have {', '.join(counts)}."],
+            next_step=_description_step(*unevaluated_kinds[0]),
             can_change="both" if _may_free_capacity(unevaluated_kinds, manifests.cluster.objects) else "yes",
         )
+
+
+def _description_step(api_version: str, kind: str) -> str:
+    pods = "[{replicas: /spec/replicas, resources: /spec/resources}]"
+    row = f"{{group: {api_version.partition('/')[0]}, kind: {kind}, pods: {pods}}}"
+    return (
+        "Name the fields of each kind in a file for --pod-templates, as in "
+        f"{{apiVersion: kschedctl.dev/v1alpha1, kind: PodTemplates, kinds: [{row}]}}. "
+        "If a kind creates no pods, write pods: [] there"
+    )
 
 
 def _may_free_capacity(kinds: Sequence[tuple[str, str]], objects: Iterable[TopLevel]) -> bool:
@@ -101,6 +113,26 @@ def _may_create_pods(api_version: str, kind: str) -> bool:
         return not creates_no_pods(api_version, kind)
     # A rule shows that a kind creates pods even if its group looks built in.
     return "." in api_version and (api_version.rpartition("/")[0], kind) in built_in_rules()
+
+
+@runs_on(AppliedObjects)
+def denying_policies(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report the new and edited policies that do more than audit or warn."""
+    release = manifests.release
+    changed = {obj.place for obj in release.skipped_objects if not obj.is_unchanged}
+    for document in release.raw_input.documents if release.raw_input else ():
+        manifest = Field("", document.data)
+        row = podless_kind(manifest["apiVersion"].text, manifest["kind"].text) if document.place in changed else None
+        if row is None or not row.actions_key:
+            continue
+        actions = [action.text for action in manifest["spec"][row.actions_key].items]
+        if "Deny" in actions or not actions:
+            yield KINDS_NOT_EVALUATED.finding(
+                f"the {row.engine} policy {manifest.at('metadata.name').text} may reject new pods",
+                place=document.place,
+                next_step=f"Apply it with {row.actions_key}: [Audit] first, and read its reports",
+                can_change="yes",
+            )
 
 
 @runs_on(AppliedObjects)

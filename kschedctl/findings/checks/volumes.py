@@ -90,7 +90,8 @@ PVC_NOT_PROVISIONED = register(
     "pvc-not-provisioned",
     Stage.SCHEDULE,
     Weight.BLOCKER,
-    "No PV matches a WaitForFirstConsumer PVC, and its provisioner refuses its selector or access mode.",
+    "No PV matches a WaitForFirstConsumer PVC, and its provisioner refuses its selector or access mode. "
+    "Uncertain if the provisioner only probably refuses a new PVC, or if the input shows no sign of it.",
     "{} would get no volume",
     "Provide a PV that matches the PVC, or give the PVC another StorageClass",
     can_change="yes",
