@@ -281,7 +281,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
         f"cluster: {ROOT / CLUSTER[1]}, manifests: [fleet.yaml], expectations: {{schedulable: manifests}}}}"
     )
 
-    assert "uncertain: any pods that an operator creates" in " ".join(run("gate", str(scenario)).out.split())
+    assert "Cannot tell whether the gate passes: any pods" in " ".join(run("gate", str(scenario)).out.split())
     assert run("gate", str(scenario), "--strict-caveats").code == 2
 
 

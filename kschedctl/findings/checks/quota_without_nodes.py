@@ -44,7 +44,8 @@ def later_steps_beyond_quota(settled: SettledCluster) -> Iterator[Finding]:
     if decided.issuperset(task.workload for task in refused):
         return
     # Rollouts race for a quota, so they may all finish in another order.
-    if not all(_on_unread_nodes(result, seed).not_created for seed in _OTHER_SEEDS):
+    has_race = len({task.workload for task in trial.tasks}) > 1
+    if has_race and not all(_on_unread_nodes(result, seed).not_created for seed in _OTHER_SEEDS):
         return
     tasks_by_quota = group_pairs(
         (task.blocked.blocker, task) for task in refused if task.blocked and task.blocked.blocker
