@@ -42,6 +42,7 @@ KEDA_FALLBACK = register(
     "KEDA's fallback would run more replicas than were simulated. A note unless they would be pending.",
     "KEDA's fallback may not fit",
     "Lower fallback.replicas in the ScaledObject, or add the nodes for that many pods",
+    can_change="yes",
 )
 
 REPLICAS_MAY_FALL = register(
