@@ -26,7 +26,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
-from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.sources.embedded_template import embedded_template_path, written_pod_field
 from kschedctl.sources.manifest_edits import without_free_text
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -102,12 +102,13 @@ class SettingOwners:
         return setting if old_value == current_value else replace(setting, object=revision, path=old_path)
 
     def _in_custom_resource(self, setting: Setting, workload: NamedObject, pod: Pod) -> Setting | None:
-        """Locate a field of the pod in a custom resource's manifest. Return None unless that embeds a pod template."""
+        """Locate a field of the pod in a custom resource's manifest. Return None if its place is unknown."""
         stand_in = self._release.embedded_template_for(pod)
-        if stand_in is None or has_synthesized_template(stand_in) or setting.path.startswith(WORKLOAD_FIELDS):
+        if stand_in is None or setting.path.startswith(WORKLOAD_FIELDS):
             return None
-        template_keys = embedded_template_path(stand_in) or ()
-        in_resource = replace(setting, object=workload, path=pointer(*template_keys) + setting.path)
+        if (path := written_pod_field(stand_in, pointer_tokens(setting.path))) is None:
+            return None
+        in_resource = replace(setting, object=workload, path=pointer(*path))
         return self._with_file_and_line(_with_value_from_pod(pod, setting.path, in_resource))
 
     def described(self, setting: Setting) -> Setting:

@@ -16,6 +16,7 @@ that look intended (`Suspect.looks_meant`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import deepcopy
 from functools import cache, cached_property
 from itertools import chain, islice
 from typing import Any, Final, TypeVar
@@ -48,13 +49,13 @@ from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.embedded_template import embedded_template_path, resources_path, running_pods
 from kschedctl.whatif.changes.changes import Change, TaintNodes
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 T = TypeVar("T", bound=TopLevel)
 
@@ -235,6 +236,7 @@ class WhatChanged:
         # A template that is embedded in a custom resource is not at the paths that these edits would patch.
         if workload is not None and embedded_template_path(workload) is None:
             suspects += self._own_suspects(key, workload)
+        suspects += self._resized_resources.get(key, ())
         suspects += [suspect for suspect in self._release_changes if suspect.evidence[0].owner != key]
 
         suspect_by_effect: dict[object, Suspect] = {}
@@ -242,6 +244,24 @@ class WhatChanged:
             if not _is_version_label_of_job(suspect.evidence[0]):
                 suspect_by_effect.setdefault(_effect(suspect), suspect)
         return sorted(suspect_by_effect.values(), key=_rank)
+
+    @cached_property
+    def _resized_resources(self) -> Mapping[WorkloadKey, Sequence[Suspect]]:
+        """The edits that give each custom resource the requests and limits of its running pods."""
+        suspects: dict[WorkloadKey, list[Suspect]] = {}
+        for document in self._release.raw_input.documents if self._release.raw_input else ():
+            for stand_in in (self._release.objects[index] for index in document.object_indexes):
+                path = resources_path(stand_in)
+                running = running_pods(stand_in)
+                if path and running and running.resources and (written := value_at(document.data, pointer(*path))):
+                    key = user_facing_key(stand_in)
+                    old = deepcopy(document.data)
+                    value_at(old, pointer(*path)).update(_earlier_amounts(written, running.resources))
+                    edits = undone_differences(
+                        key, old, document.data, "its running pods", self._vocabulary.has, document.data
+                    )
+                    suspects.setdefault(key, []).extend(edits)
+        return suspects
 
     def _own_suspects(self, key: WorkloadKey, workload: TopLevel) -> list[Suspect]:
         """Return the suspects in a workload and in the objects that it depends on, the best supported first.
@@ -383,6 +403,15 @@ class WhatChanged:
         return undone_differences(
             key, version.fields, compared_fields(obj), version.source, self._vocabulary.has, self.document(key)
         )
+
+
+def _earlier_amounts(written: Mapping[str, Any], running: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a running container's requests and limits, but only those that a manifest sets too."""
+    return {
+        side: {name: amount for name, amount in running.get(side, {}).items() if name in written[side]}
+        for side in ("requests", "limits")
+        if written.get(side)
+    }
 
 
 def _with_owner_in_text(suspect: Suspect) -> Suspect:

@@ -17,7 +17,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
 from kschedctl.simulation.session import admission_context
 from kschedctl.sources.document import raise_all
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
 from kschedctl.whatif.evaluation.candidates import api_version_errors
 from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
 from kschedctl.workloads import WORKLOAD_TYPES
@@ -63,6 +63,10 @@ def read_manifests(
     raise_all(api_version_errors(manifests))
     raise_all(list(_invalid_workload_errors(manifests)))
     manifests = with_referenced_templates(manifests, cluster.objects)
+    if any(map(has_synthesized_template, manifests.objects)):
+        from kschedctl.whatif.operator_context import with_operator_context  # rarely needed
+
+        manifests = with_operator_context(manifests, cluster.objects, pod_templates)
     if cluster.priorities and paths:
         from kschedctl.operations.priority_overrides import with_priority_overrides  # rarely needed
 

@@ -20,6 +20,7 @@ from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMo
 from kschedctl.simulation.disruption_budgets import update_pdb
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node, shutdown_mode
+from kschedctl.simulation.operator_updates import replaced_pods
 from kschedctl.simulation.pvc_binding import is_claim_unchanged, sync_volume
 from kschedctl.simulation.replicas import is_paused_before_first_rollout
 from kschedctl.simulation.stages import UnchangedNote
@@ -30,7 +31,7 @@ from kschedctl.workloads.paused_deployments import is_paused, with_effective_tem
 from kschedctl.workloads.queued_jobs import with_default_queue, with_kueue_fields
 from kschedctl.workloads.replica_sets import is_same_template, template_changed, with_rollback_template
 from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.workload import ReplicatedWorkload, pod_template, user_facing_key
+from kschedctl.workloads.workload import ReplicatedWorkload, pod_template
 
 _DELETE_FIRST = "assuming that it is deleted first, as kubectl apply cannot make this change"
 
@@ -111,11 +112,9 @@ def delete_old_pods(api_state: ApiState, workload: Workload) -> None:
 
 
 def _old_pods(api_state: ApiState, workload: Workload) -> list[Pod]:
-    """Return a workload's pods. For a custom resource return all, as the template that each came from is unknown."""
     if embedded_template_path(workload) is None:
         return api_state.pods_of(workload)
-    owner_keys = user_facing_key(workload), workload_key(workload)
-    return list({pod.name: pod for key in owner_keys for pod in api_state.descendant_pods(key)}.values())
+    return replaced_pods(api_state, workload)
 
 
 def _apply_pod(api_state: ApiState, pod: Pod) -> None:

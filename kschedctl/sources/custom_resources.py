@@ -1,12 +1,12 @@
-"""Collect the pod templates in custom resources as ReplicaSets and StatefulSets."""
+"""Collect the pod templates in custom resources as built-in workloads."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
@@ -54,8 +54,25 @@ def add_custom_resource(
         collected_objects.report_problem((*object_path, "metadata", "name"), message)
         return True
     for pod_template in embedded_templates:
-        _add_template(collected_objects, pod_template, pod_template.to_workload(raw_object), object_path)
+        _add_template(collected_objects, pod_template, raw_object, object_path)
     return bool(embedded_templates)
+
+
+def derived_objects(pod_template: EmbeddedTemplate, raw_resource: Mapping[str, Any]) -> list[TopLevel]:
+    """Return the PVCs and PDBs of a template, and last its workload.
+
+    Raises:
+        SchemaMismatchError: A field of the workload has the wrong type.
+    """
+    raw_workload = pod_template.to_workload(raw_resource)
+    workload = decode(raw_workload, KIND_BY_GVK["apps/v1", pod_template.workload_kind].type)
+    objects: list[TopLevel] = []
+    for name, spec in pod_template.claims.items():
+        metadata = {"name": name, "namespace": workload.metadata.namespace}
+        raw_pvc = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
+        objects.append(decode(raw_pvc, PersistentVolumeClaim))
+    objects += [decode(raw_pdb, PodDisruptionBudget) for raw_pdb in pod_template.to_budgets(raw_workload)]
+    return [*objects, with_manifest(workload, raw_workload)]
 
 
 def _add_template(
@@ -65,20 +82,16 @@ def _add_template(
     object_path: FieldPath,
 ) -> None:
     try:
-        workload: TopLevel = decode(raw_object, ReplicaSet if pod_template.stateful_set_spec is None else StatefulSet)
+        objects = derived_objects(pod_template, raw_object)
     except SchemaMismatchError as error:
         for mismatch in error.mismatches:
             path = path_in_custom_resource(mismatch.path, pod_template.path)
             collected_objects.report_problem((*object_path, *path), mismatch.message)
         return
-    for name, spec in pod_template.claims.items():
-        metadata = {"name": name, "namespace": workload.metadata.namespace}
-        raw_pvc = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
-        pvc = decode(raw_pvc, PersistentVolumeClaim)
-        if pvc not in collected_objects.objects[collected_objects.provenance.origins[-1].first_index :]:
-            collected_objects.add_object(pvc, object_path)
-    for raw_pdb in pod_template.to_budgets(raw_object):
-        collected_objects.add_object(decode(raw_pdb, PodDisruptionBudget), object_path)
-    collected_objects.add_object(with_manifest(workload, raw_object), object_path)
+    first_index = collected_objects.provenance.origins[-1].first_index
+    for obj in objects:
+        may_be_shared = isinstance(obj, PersistentVolumeClaim) and not pod_template.is_instance
+        if not (may_be_shared and obj in collected_objects.objects[first_index:]):
+            collected_objects.add_object(obj, object_path)
     template_type = Pod if pod_template.data.get("kind") == "Pod" else PodTemplateSpec
     collected_objects.check_unknown_fields(pod_template.data, (*object_path, *pod_template.path), template_type)

@@ -1,7 +1,7 @@
 """Find the pod templates and replica counts in custom resources.
 
 Each template becomes a workload owned by the custom resource, so its pods are created, counted and named like
-those of any workload. The rules of specific operators are in `operators`.
+those of any workload. Most operators are rows in `products/operators`; the others are code in `operators`.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.kueue import QUEUE_LABEL
 from kschedctl.products.queue_integrations import queue_integration
@@ -23,9 +24,12 @@ from kschedctl.sources.embedded_template import EmbeddedTemplate, parse_pod_coun
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.registry import OPERATORS
+from kschedctl.sources.operators.row_values import value_problems
+from kschedctl.sources.operators.rows import KindRows
 from kschedctl.sources.untyped_data import value_at
 
 _HEADER_HINT = "Start the file with apiVersion: kschedctl.dev/v1alpha1 and kind: PodTemplates."
+_WHOLE_TEMPLATE_KEYS = frozenset({"each", "template", "replicas", "name", "called"})
 
 
 class TemplateSource(Protocol):
@@ -116,12 +120,20 @@ def _matching_parts(raw_resource: Mapping[str, Any], rule: PodTemplateRule) -> I
 @cache
 def built_in_rules() -> PodTemplates:
     """Return the rules for the custom resources that are supported by default."""
+    from kschedctl.sources.yaml import read_yaml
+
     rules_json = files("kschedctl.sources").joinpath("custom_workloads.json").read_text("utf-8")
     sources_by_kind = {
         **_parse_rules(json.loads(rules_json)),
         **{kind: (source,) for kind, source in OPERATORS.items()},
     }
-    return MappingProxyType({kind: tuple(map(_BatchConventions, rules)) for kind, rules in sources_by_kind.items()})
+    rules: dict[tuple[str, str], tuple[TemplateSource, ...]] = {
+        kind: tuple(map(_BatchConventions, sources)) for kind, sources in sources_by_kind.items()
+    }
+    for file in files("kschedctl.products").joinpath("operators").iterdir():
+        if file.name.endswith(".yaml"):
+            rules |= _parse_rules(next(read_yaml(file.read_bytes())).data)
+    return MappingProxyType(rules)
 
 
 def load_pod_templates(path: str) -> PodTemplates:
@@ -136,6 +148,8 @@ def load_pod_templates(path: str) -> PodTemplates:
 
     document = load_document(path)
     raise_all(list(schema_errors(document, "PodTemplates", pod_templates_schema(), _HEADER_HINT)))
+    problems = value_problems(document.data["kinds"], ("kinds",))
+    raise_all([InputError(text, place=document.place(*path)) for path, text in problems])
     return MappingProxyType({**built_in_rules(), **_parse_rules(document.data)})
 
 
@@ -148,7 +162,21 @@ def pod_templates_schema() -> dict[str, Any]:
 
 def _parse_rules(rules_document: Mapping[str, Any]) -> PodTemplates:
     kinds = rules_document["kinds"]
-    return MappingProxyType({(kind["group"], kind["kind"]): tuple(map(_parse_rule, kind["pods"])) for kind in kinds})
+    return MappingProxyType({(kind["group"], kind["kind"]): _parse_kind(kind) for kind in kinds})
+
+
+def _parse_kind(kind: Mapping[str, Any]) -> tuple[TemplateSource, ...]:
+    if kind.keys() <= {"group", "kind", "pods", "source"} and all(map(_is_whole_template, kind["pods"])):
+        return tuple(map(_parse_rule, kind["pods"]))
+    return (KindRows(kind),)
+
+
+def _is_whole_template(row: Mapping[str, Any]) -> bool:
+    """Return whether a row only points to a template, which suggested fixes can then patch."""
+    replicas = row.get("replicas", [])
+    values = [row.get("template"), row.get("each", ""), *(replicas if isinstance(replicas, list) else [replicas])]
+    has_only_pointers = all(isinstance(value, str) and value[:1] in ("", "/") for value in values)
+    return row.keys() <= _WHOLE_TEMPLATE_KEYS and has_only_pointers
 
 
 def _parse_rule(raw_rule: Mapping[str, Any]) -> PodTemplateRule:

@@ -1,4 +1,4 @@
-"""Represent a custom resource's pod template as a ReplicaSet or a StatefulSet."""
+"""Represent a custom resource's pod template as a ReplicaSet, a StatefulSet or a DaemonSet."""
 
 from __future__ import annotations
 
@@ -28,6 +28,26 @@ ELASTIC: Final = "kschedctl.dev/elastic"
 TEMPLATE_FROM: Final = "kschedctl.dev/template-from"
 """These annotations carry the `EmbeddedTemplate` attributes of the same names, one value per line."""
 STRATEGY: Final = "kschedctl.dev/strategy"
+RUNNING: Final = "kschedctl.dev/running"
+RESOURCES_AT: Final = "kschedctl.dev/resources-at"
+
+
+class RunningPods(Struct, frozen=True):
+    """The pods that an operator has already created from a template.
+
+    Attributes:
+        names: Their names.
+        is_current: Whether nothing shows that they have to restart.
+        resources: The requests and limits of their main container.
+        is_instance: Whether the template is for one of several pods that restart one at a time.
+        surplus: The names of its peers that a scale-down removes.
+    """
+
+    names: tuple[str, ...] = ()
+    is_current: bool = False
+    resources: dict[str, Any] = {}
+    is_instance: bool = False
+    surplus: tuple[str, ...] = ()
 
 
 class StagedStrategy(Struct, frozen=True):
@@ -72,6 +92,12 @@ class EmbeddedTemplate(Struct, frozen=True):
         template_from: The `Kind/name` of the workload that holds the real template.
         elastic: Whether the operator adds pods under load.
         strategy: How the operator replaces running pods, if not all at once.
+        daemon_set_spec: Additional spec fields if the workload is a DaemonSet.
+        selector: The labels of its running pods. Empty if `full_name` identifies them, and None if nothing does.
+        is_instance: Whether it is for the one pod `full_name`, whose number the operator chooses.
+        affects: The labels of pods that other resources describe, and that this one configures too.
+        resources_path: The field that holds the main container's resources, if the template is assembled.
+        running: Its pods in the cluster, once they were looked up.
     """
 
     data: Mapping[str, Any]
@@ -88,10 +114,26 @@ class EmbeddedTemplate(Struct, frozen=True):
     elastic: bool = False
     budgets: Mapping[str, Mapping[str, Any]] = {}
     strategy: StagedStrategy | None = None
+    daemon_set_spec: Mapping[str, Any] | None = None
+    selector: Mapping[str, str] | None = None
+    is_instance: bool = False
+    affects: Mapping[str, str] = {}
+    resources_path: FieldPath = ()
+    running: RunningPods | None = None
+
+    @property
+    def workload_kind(self) -> str:
+        """The kind of the synthetic workload."""
+        if self.daemon_set_spec is not None:
+            return "DaemonSet"
+        return "ReplicaSet" if self.stateful_set_spec is None else "StatefulSet"
 
     def to_workload(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic workload; `owner` must have metadata."""
         raw_replica_set = self.to_replica_set(owner)
+        if self.daemon_set_spec is not None:
+            spec = {key: raw_replica_set["spec"][key] for key in ("selector", "template")}
+            return raw_replica_set | {"kind": "DaemonSet", "spec": {**spec, **self.daemon_set_spec}}
         if self.stateful_set_spec is None:
             return raw_replica_set
         return raw_replica_set | {
@@ -125,6 +167,8 @@ class EmbeddedTemplate(Struct, frozen=True):
             ELASTIC: "true" if self.elastic else "",
             TEMPLATE_FROM: self.template_from,
             STRATEGY: self.strategy and msgspec.json.encode(self.strategy).decode(),
+            RUNNING: self.running and msgspec.json.encode(self.running).decode(),
+            RESOURCES_AT: self.resources_path and json.dumps(self.resources_path),
             **{key: mapping_at(metadata, "annotations").get(key) for key in sorted(DEPLOY_ANNOTATIONS)},
         }
         labels = {key: mapping_at(metadata, "labels").get(key) for key in _COPIED_LABELS}
@@ -183,6 +227,26 @@ def staged_strategy(obj: TopLevel) -> StagedStrategy | None:
     """Return the update strategy of the custom resource that a synthetic ReplicaSet stands for, if it has one."""
     annotation = obj.metadata.annotations.get(STRATEGY)
     return msgspec.json.decode(annotation, type=StagedStrategy) if annotation else None
+
+
+def running_pods(obj: TopLevel) -> RunningPods | None:
+    """Return the pods that a synthetic workload replaces, or None if they are all those of its custom resource."""
+    annotation = obj.metadata.annotations.get(RUNNING)
+    return msgspec.json.decode(annotation, type=RunningPods) if annotation else None
+
+
+def resources_path(obj: TopLevel) -> FieldPath:
+    """Return the field of a custom resource that sizes an assembled template's first container, if one does."""
+    return tuple(json.loads(obj.metadata.annotations.get(RESOURCES_AT, "[]")))
+
+
+def written_pod_field(obj: TopLevel, pod_path: FieldPath) -> FieldPath | None:
+    """Return where the custom resource of a synthetic workload sets a field of its pods, if that is known."""
+    if not has_synthesized_template(obj):
+        return (*(embedded_template_path(obj) or ()), *pod_path)
+    if (path := resources_path(obj)) and pod_path[:4] == ("spec", "containers", 0, "resources"):
+        return (*path, *pod_path[4:])
+    return None
 
 
 def has_synthesized_template(obj: TopLevel) -> bool:

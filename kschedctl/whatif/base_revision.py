@@ -9,17 +9,20 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.well_known import VERSION_LABELS
+from kschedctl.sources.embedded_template import running_pods
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.replica_sets import is_same_template, with_changed_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
@@ -64,11 +67,23 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet, live: Sequ
                 release = replace(release, restarted=(*release.restarted, *workloads), edited=(*release.edited, owner))
     return replace(
         release,
+        objects=tuple(_with_restarts(base, release)),
         skipped_objects=skipped_objects,
         skipped_counts=skipped_counts,
         base_objects=base.skipped_objects,
         base_documents=[document.data for document in base.raw_input.documents] if base.raw_input else (),
     )
+
+
+def _with_restarts(base: ManifestSet, release: ManifestSet) -> Iterator[TopLevel]:
+    """Mark the templates of custom resources that the change edits in a way that their running pods cannot show."""
+    before = _by_key(base)
+    for obj in release.objects:
+        if isinstance(obj, (ReplicaSet, *ROLLOUT_KINDS)) and (running := running_pods(obj)) and running.is_current:
+            old = before.get(workload_key(obj))
+            if isinstance(old, WORKLOAD_TYPES) and pod_template(old) != pod_template(obj):
+                obj = with_changed_template(obj)
+        yield obj
 
 
 def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, str], ManifestDocument]:

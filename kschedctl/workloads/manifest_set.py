@@ -42,6 +42,7 @@ class ManifestSet(Struct, frozen=True):
         edited: The custom resources in which only application settings differ from the base revision.
         restarted: Their live workloads, as a restart leaves them.
         base_documents: The manifests of the base revision, as written.
+        operator_objects: The live objects that custom resources were completed from, for doing so after a patch.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -56,6 +57,7 @@ class ManifestSet(Struct, frozen=True):
     edited: Sequence[WorkloadKey] = ()
     restarted: Sequence[TopLevel] = ()
     base_documents: Sequence[Mapping[str, Any]] = ()
+    operator_objects: Sequence[TopLevel] | None = None
 
     def base_document(self, document: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a manifest as the base revision has it. The result is empty if it is new, or there is no base."""

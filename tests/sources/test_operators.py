@@ -180,7 +180,8 @@ def test_argo_rollout_workload_ref_uses_the_deployment_template(ask):
     [
         ("rollout", "x-abc", "Rollout/x", False),
         ("postgres", "x-1", "Cluster/x", False),
-        ("postgres", "x-7", "Cluster/x", True),
+        ("postgres", "x-7", "Cluster/x", False),
+        ("postgres", "renamed", "Cluster/x", True),
         ("alertmanager", "alertmanager-x-0", "StatefulSet/alertmanager-x", False),
         ("leader claims", "x-0-1", "StatefulSet/x-0", False),
     ],

@@ -17,7 +17,7 @@ from kschedctl.reports.simulate.pending_inspection import Inspection
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.embedded_template import embedded_template_path, written_pod_field
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -67,7 +67,8 @@ def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> Man
                 claim_field := _storage_class_field(cause.name, tracked_pod, manifest_set, spec_path)
             ):
                 return claim_field
-    return ManifestField(tracked_pod.workload, (*spec_path, *field_path))
+    written_path = written_pod_field(embedded_template, ("spec", *field_path)) if embedded_template else None
+    return ManifestField(tracked_pod.workload, written_path or (*spec_path, *field_path))
 
 
 def _split_field_path(path: str) -> FieldPath:

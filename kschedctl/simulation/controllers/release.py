@@ -22,10 +22,11 @@ from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.staged_rollout import apply_staged_workload
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
+from kschedctl.simulation.operator_updates import apply_running_resource
 from kschedctl.simulation.pvc_binding import resolve_storage_class
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.sources.embedded_template import staged_strategy
+from kschedctl.sources.embedded_template import running_pods, staged_strategy
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
 from kschedctl.workloads.job import IdleReason, idle_reason
 from kschedctl.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
@@ -68,7 +69,11 @@ def install_release(
         if is_recreated and isinstance(obj, Job) and (old_job := api_state.ownership.workload(workload_key(obj))):
             delete_workload(api_state, old_job)
         is_rolling = rollout_mode is RolloutMode.ROLLING
-        if isinstance(obj, ReplicaSet) and is_rolling and not is_recreated and (strategy := staged_strategy(obj)):
+        is_updated = is_rolling and not is_recreated
+        if is_updated and isinstance(obj, WORKLOAD_TYPES) and running_pods(obj) is not None:
+            if not apply_running_resource(api_state, obj):
+                apply_object(api_state, obj)
+        elif is_updated and isinstance(obj, ReplicaSet) and (strategy := staged_strategy(obj)):
             apply_staged_workload(api_state, obj, strategy)
         elif not (api_state.release_steps and _waits_for_its_step(api_state, obj, release)):
             apply_object(api_state, obj, RolloutMode.RECREATE if is_recreated and is_rolling else rollout_mode)

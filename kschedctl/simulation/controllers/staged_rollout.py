@@ -15,6 +15,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.operator_updates import replaced_pods
 from kschedctl.simulation.replica_sets import pods_by_replica_set
 from kschedctl.simulation.replicas import create_missing_pods, delete_surplus_pods
 from kschedctl.simulation.stages import UnchangedNote
@@ -65,7 +66,7 @@ def start_staged_rollout(api_state: ApiState, workload: ReplicaSet, strategy: St
 
 
 def _active_pods(api_state: ApiState, workload: ReplicaSet) -> list[Pod]:
-    return [pod for pod in api_state.descendant_pods(user_facing_key(workload)) if not pod.is_terminating]
+    return [pod for pod in replaced_pods(api_state, workload) if not pod.is_terminating]
 
 
 def _current_replica_set(

@@ -11,7 +11,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
-from kschedctl.simulation.apply import pods_left_to_roll
+from kschedctl.simulation.apply import delete_old_pods, pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout, delete_excess_pods
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
@@ -22,14 +22,14 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import scale_proportionally
 from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
-from kschedctl.sources.embedded_template import staged_strategy
+from kschedctl.sources.embedded_template import running_pods, staged_strategy
 from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
 from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.revisions import remaining_rollout, rolled_back_pods
 from kschedctl.workloads.stateful_set import expand_missing_replicas, pod_ordinal
 from kschedctl.workloads.stateful_set_update import replicas_created_by_update
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 class WorkloadController(Controller):
@@ -43,6 +43,7 @@ class WorkloadController(Controller):
         self.rollouts: list[WorkloadRollout] = []
         self._ended_rollouts: list[RolloutResult] = []
         self._shrinking_sets: dict[WorkloadKey, None] = {}
+        self._outdated_instances: list[Workload] = []
         self._round = 0
 
     def reconcile(self, api_state: ApiState) -> None:
@@ -73,7 +74,21 @@ class WorkloadController(Controller):
             sits_out = len(self.rollouts) > 1 and api_state.order.rank(*rollout.key, self._round) % 2
             due_rollouts[sits_out].append(rollout)
         has_advanced = any(sum(rollout.on_idle(api_state) for rollout in rollouts) for rollouts in due_rollouts)
+        has_advanced |= self._restart_next_instance(api_state)
         return has_advanced or len(api_state.removed_pods) > removed_count
+
+    def _restart_next_instance(self, api_state: ApiState) -> bool:
+        """Replace one pod of an operator that restarts them in turn, and that waits while a peer has no node."""
+        if not self._outdated_instances:
+            return False
+        waiting = {pod.workload for pod in api_state.tracked_by_key.values() if not pod.placed}
+        for index, instance in enumerate(self._outdated_instances):
+            if user_facing_key(instance) not in waiting:
+                del self._outdated_instances[index]
+                delete_old_pods(api_state, instance)
+                self._sync_applied_workload(api_state, instance, AppliedWorkload(RolloutMode.RECREATE))
+                return True
+        return False
 
     def end_rollouts(self) -> None:
         """Make the results so far final. The changes that have waited for a rollout can neither help nor harm it."""
@@ -111,7 +126,11 @@ class WorkloadController(Controller):
         self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
     ) -> None:
         strategy = staged_strategy(workload) if applied_workload.rollout is RolloutMode.ROLLING else None
-        if strategy is not None and isinstance(workload, ReplicaSet):
+        running = running_pods(workload)
+        if running is not None and running.is_instance and applied_workload.rolls:
+            self._outdated_instances.append(workload)
+            return
+        if strategy is not None and isinstance(workload, ReplicaSet) and (running is None or applied_workload.rolls):
             self.rollouts += filter(None, [start_staged_rollout(api_state, workload, strategy)])
             return
         old_pods = (

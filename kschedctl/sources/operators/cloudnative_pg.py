@@ -47,6 +47,8 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             *annotations.paths_in_use("cnpg.io/podPatch"),
         ),
         unmodeled_update=spec.paths_in_use("instances"),
+        is_instance=True,
+        resources_path=spec["resources"].path,
     )
     storage_by_suffix = {"": spec["storage"], "-wal": spec["walStorage"]}
     for tablespace in spec["tablespaces"].entries():
@@ -65,6 +67,7 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         yield replace(
             with_spec(with_labels(pod_template, labels | role), volumes=volumes),
             name=str(instance_number),
+            full_name=f"{cluster_name}-{instance_number}",
             claims=claims,
             budgets=budgets if is_primary else {},
         )
@@ -97,8 +100,9 @@ def _pvc_spec(storage: CustomField) -> dict[str, Any]:
 
 def _affinity(affinity_config: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
     """Follow CreateAffinitySection."""
+    expressions = [{"key": key, "operator": "In", "values": [value]} for key, value in labels.items()]
     affinity_term = {
-        "labelSelector": {"matchLabels": labels},
+        "labelSelector": {"matchExpressions": expressions},
         "topologyKey": affinity_config["topologyKey"].text("kubernetes.io/hostname"),
     }
     anti_affinity_by_type = {

@@ -62,10 +62,14 @@ def _canary_strategy(canary: CustomField) -> StagedStrategy:
         shrinks_stable = canary["dynamicStableScale"].flag()
         min_pods = canary["minPodsPerReplicaSet"].count(0)
         return StagedStrategy(tuple(steps), max_weight, None, shrinks_stable, min_pods)
-    limits = RollingUpdateDeployment(
-        max_unavailable=_limit(canary["maxUnavailable"]), max_surge=_limit(canary["maxSurge"])
+    return StagedStrategy(tuple(steps), max_weight, rolling_limits(canary))
+
+
+def rolling_limits(settings: CustomField) -> RollingUpdateDeployment:
+    """Read `maxSurge` and `maxUnavailable`."""
+    return RollingUpdateDeployment(
+        max_unavailable=_limit(settings["maxUnavailable"]), max_surge=_limit(settings["maxSurge"])
     )
-    return StagedStrategy(tuple(steps), max_weight, limits)
 
 
 def _limit(field: CustomField) -> int | str | None:

@@ -1,4 +1,4 @@
-"""The custom resources whose pods take more than a template and a replica count to describe."""
+"""The custom resources whose pods no row of a PodTemplates file can describe."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from kschedctl.sources.operators.gateway import gateway
 from kschedctl.sources.operators.job_set import job_set
 from kschedctl.sources.operators.knative import revision
 from kschedctl.sources.operators.leader_worker_set import leader_worker_set
-from kschedctl.sources.operators.prometheus import alertmanager, prometheus
 from kschedctl.sources.operators.ray import ray_cluster, ray_job, ray_service
 from kschedctl.sources.operators.spark import SparkPods
 
@@ -36,8 +35,6 @@ OPERATORS: Final[Mapping[tuple[str, str], Operator | SparkPods]] = {
     ("gateway.networking.k8s.io", "Gateway"): Operator(gateway),
     ("jobset.x-k8s.io", "JobSet"): Operator(job_set),
     ("leaderworkerset.x-k8s.io", "LeaderWorkerSet"): Operator(leader_worker_set),
-    ("monitoring.coreos.com", "Alertmanager"): Operator(alertmanager),
-    ("monitoring.coreos.com", "Prometheus"): Operator(prometheus),
     ("postgresql.cnpg.io", "Cluster"): Operator(postgres_cluster),
     ("ray.io", "RayCluster"): Operator(ray_cluster),
     ("ray.io", "RayJob"): Operator(ray_job),

@@ -1,0 +1,210 @@
+apiVersion: kschedctl.dev/v1alpha1
+kind: PodTemplates
+definitions:
+- &labels
+  strimzi.io/cluster: $name
+  strimzi.io/kind: $/kind
+  app.kubernetes.io/instance: $name
+  app.kubernetes.io/part-of: strimzi-{$name}
+  app.kubernetes.io/managed-by: strimzi-cluster-operator
+- &volume
+  name: data
+  size: /storage/size
+  storageClassName: /storage/class
+  volumeAttributesClassName: /storage/volumeAttributesClass
+  selector: {matchLabels: /storage/selector}
+- &jbod-volumes
+  $each: /storage/volumes
+  value:
+    name: data-{/id}
+    size: /size
+    storageClassName: /class
+    volumeAttributesClassName: /volumeAttributesClass
+    selector: {matchLabels: /selector}
+- &component
+  when: $entry
+  workload: Deployment
+  strategy: {type: /template/deployment/deploymentStrategy}
+  replicas: /replicas
+  image: /image
+  resources: /resources
+  placement: /template/pod
+  template: {metadata: /template/pod/metadata}
+  nodeRequirements:  # ModelUtils.affinityWithRackLabelSelector
+  - {$if: /rack/topologyKey, then: {key: /rack/topologyKey, operator: Exists}}
+- &pod-set
+  <<: *component
+  workload: Pods
+  version: /version
+  storage: [*volume, *jbod-volumes]
+  unmodeled:
+  - /template/pod/templatedVolumes
+  - /storage/overrides
+  - &overrides {$if: {$each: /storage/volumes, value: /overrides}, then: the overrides of its volumes}
+- &cluster $/metadata/labels/strimzi.io~1cluster
+- &own-brokers  # before 0.46, a Kafka could do without node pools
+  $if: $/metadata/annotations/strimzi.io~1node-pools
+  matches: enabled
+  then: null
+  else: $/spec/kafka/replicas
+kinds:
+- group: kafka.strimzi.io
+  kind: KafkaNodePool
+  source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaPool.java, KafkaCluster.java"
+  related: {/kind: Kafka, /metadata/name: *cluster}
+  pods:
+  - <<: *pod-set
+    at: /spec
+    workloadName: "{$/metadata/labels/strimzi.io~1cluster}-{$name}"
+    container: kafka
+    image: $related/spec/kafka/image
+    version: $related/spec/kafka/version
+    resources:  # only a v1beta2 Kafka has resources
+      $first: [/resources, {$if: $related, then: $related/spec/kafka/resources, else: $pod/spec/containers/kafka/resources}]
+    placement:
+      $first:
+      - /template/pod
+      - $if: $related
+        then: $related/spec/kafka/template/pod
+        else:
+          affinity: $pod/spec/affinity
+          tolerations: $pod/spec/tolerations
+          topologySpreadConstraints: $pod/spec/topologySpreadConstraints
+          priorityClassName: $pod/spec/priorityClassName
+          schedulerName: $pod/spec/schedulerName
+    unmodeled:
+    - /template/pod/templatedVolumes
+    - /storage/overrides
+    - *overrides
+    - {$if: $related/spec/kafka/template/pod/templatedVolumes, then: the templatedVolumes of its Kafka}
+    - {$if: {$first: [$related, $pod]}, then: null, else: "what it inherits from its Kafka, which is not in the manifests"}
+    template:
+      metadata: {$if: /template/pod, then: /template/pod/metadata, else: $related/spec/kafka/template/pod/metadata}
+    nodeRequirements:
+    - $if: {$if: /roles, matches: broker, then: $related/spec/kafka/rack/topologyKey}
+      then: {key: $related/spec/kafka/rack/topologyKey, operator: Exists}
+    labels:
+      $merge:
+      - {$if: $related, then: $related/metadata/labels, else: $pod/metadata/labels}
+      - $/metadata/labels
+      - strimzi.io/kind: Kafka
+        strimzi.io/name: "{$/metadata/labels/strimzi.io~1cluster}-kafka"
+        strimzi.io/controller-name: "{$/metadata/labels/strimzi.io~1cluster}-{$name}"
+        strimzi.io/component-type: kafka
+        strimzi.io/pool-name: $name
+        strimzi.io/broker-role: {$if: /roles, matches: broker, then: "true", else: "false"}
+        strimzi.io/controller-role: {$if: /roles, matches: controller, then: "true", else: "false"}
+        app.kubernetes.io/name: kafka
+        app.kubernetes.io/instance: *cluster
+        app.kubernetes.io/part-of: strimzi-{$/metadata/labels/strimzi.io~1cluster}
+        app.kubernetes.io/managed-by: strimzi-cluster-operator
+- group: kafka.strimzi.io
+  kind: Kafka
+  source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/EntityOperator.java, CruiseControl.java, KafkaExporter.java"
+  related: {/kind: KafkaNodePool, /metadata/labels/strimzi.io~1cluster: $name}
+  affects: {strimzi.io/name: "{$name}-kafka"}
+  ignored: [/spec/kafka, /spec/zookeeper, /spec/entityOperator/template]
+  unmodeled:
+  - /spec/jmxTrans
+  - {$if: {$first: [$related, *own-brokers]}, then: null, else: "its KafkaNodePools, which are not in the manifests"}
+  pods:
+  - <<: *pod-set
+    at: /spec/kafka
+    when: *own-brokers
+    workloadName: "{$name}-kafka"
+    container: kafka
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-kafka", strimzi.io/component-type: kafka, app.kubernetes.io/name: kafka}
+  - <<: *pod-set
+    at: /spec/zookeeper
+    when: {$if: $/metadata/annotations/strimzi.io~1kraft, matches: enabled, then: null, else: $entry}
+    workloadName: "{$name}-zookeeper"
+    container: zookeeper
+    version: $/spec/kafka/version
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-zookeeper", strimzi.io/component-type: zookeeper, app.kubernetes.io/name: zookeeper}
+  - <<: *component
+    at: /spec/entityOperator
+    when: {$first: [/topicOperator, /userOperator]}
+    workloadName: "{$name}-entity-operator"
+    strategy: {type: Recreate}
+    container: {$if: /topicOperator, then: topic-operator, else: user-operator}
+    image: {$if: /topicOperator, then: /topicOperator/image, else: /userOperator/image}
+    resources: {$if: /topicOperator, then: /topicOperator/resources, else: /userOperator/resources}
+    sidecars:
+    - $if: {$if: /topicOperator, then: /userOperator}
+      then: {name: user-operator, image: /userOperator/image, resources: /userOperator/resources}
+    - &tls-sidecar {$if: /tlsSidecar, then: {name: tls-sidecar, resources: /tlsSidecar/resources}}  # only in v1beta2
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-entity-operator", strimzi.io/component-type: entity-operator, app.kubernetes.io/name: entity-operator}
+  - <<: *component
+    at: /spec/cruiseControl
+    workloadName: "{$name}-cruise-control"
+    container: cruise-control
+    sidecars: [*tls-sidecar]
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-cruise-control", strimzi.io/component-type: cruise-control, app.kubernetes.io/name: cruise-control}
+  - <<: *component
+    at: /spec/kafkaExporter
+    workloadName: "{$name}-kafka-exporter"
+    container: "{$name}-kafka-exporter"
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-kafka-exporter", strimzi.io/component-type: kafka-exporter, app.kubernetes.io/name: kafka-exporter}
+- group: kafka.strimzi.io
+  kind: KafkaConnect
+  source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaConnectCluster.java"
+  ignored: [/spec/externalConfiguration]
+  pods:
+  - <<: *pod-set
+    at: /spec
+    workloadName: "{$name}-connect"
+    container: "{$name}-connect"
+    replicas: {$first: [/replicas, 3]}
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-connect", strimzi.io/component-type: kafka-connect, app.kubernetes.io/name: kafka-connect}
+- group: kafka.strimzi.io
+  kind: KafkaMirrorMaker2
+  source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaMirrorMaker2Cluster.java"
+  ignored: [/spec/externalConfiguration]
+  pods:
+  - <<: *pod-set
+    at: /spec
+    workloadName: "{$name}-mirrormaker2"
+    container: "{$name}-mirrormaker2"
+    replicas: {$first: [/replicas, 3]}
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-mirrormaker2", strimzi.io/component-type: kafka-mirror-maker-2, app.kubernetes.io/name: kafka-mirror-maker-2}
+- group: kafka.strimzi.io
+  kind: KafkaBridge
+  source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaBridgeCluster.java"
+  pods:
+  - <<: *component
+    at: /spec
+    workloadName: "{$name}-bridge"
+    container: "{$name}-bridge"
+    labels:
+      $merge:
+      - $/metadata/labels
+      - *labels
+      - {strimzi.io/name: "{$name}-bridge", strimzi.io/component-type: kafka-bridge, app.kubernetes.io/name: kafka-bridge}
