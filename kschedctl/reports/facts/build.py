@@ -14,8 +14,10 @@ from kschedctl.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.taint_roles import is_removal_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.reports.cause.build import blocked_report
@@ -79,6 +81,7 @@ def _facts(
     is_drain = entry.during in ("drain", "upgrade") or isinstance(cluster.result, DrainSimulation)
     return WorkloadFacts(
         nodes_for=None if rejected.workload == entry.workload else named(rejected.workload),
+        nodes_for_pod=_distinct_pod(rejected, cluster),
         nodes=list(_nodes(rejected, cluster)),
         under_way=list(_nodes_under_way(entry.pod, cluster.records))
         if entry.pod and entry.stage is Stage.SCHEDULE
@@ -88,6 +91,15 @@ def _facts(
         evictions=list(_evictions(kept.get(entry.workload, ()))) if is_drain else [],
         recorded=list(dict.fromkeys(row for facts in reversed(present) for row in facts.recorded)),
     )
+
+
+def _distinct_pod(entry: BlockedWorkload, cluster: BlockedCluster) -> str:
+    """Name the diagnosed pod of a custom resource whose pending pods differ in size, such as a head and a worker."""
+    if entry.pod is None or cluster.result is None or find_kind(entry.workload.kind):
+        return ""
+    requests = pod_requests(entry.pod.spec)
+    peers = (tracked.pod for tracked in cluster.result.pending if tracked.workload == entry.workload)
+    return entry.pod.name if any(pod_requests(pod.spec) != requests for pod in peers) else ""
 
 
 def _present_facts(key: WorkloadKey, records: Records) -> WorkloadFacts:

@@ -92,6 +92,7 @@ class WorkloadFacts(ReportObject, frozen=True, kw_only=True):
         NamedObject | None, doc("The awaited workload, if `nodes` is about its pod and not about the blocked one's.")
     ] = None
     nodes: Annotated[list[RejectingNodes], doc("Each node that rejects the pod, once. Its own come first.")] = []
+    nodes_for_pod: Annotated[str, doc("The pod that `nodes` is about, if others come from other templates.")] = ""
     under_way: Annotated[list[NodeUnderWay], doc("The nodes that Karpenter is starting.")] = []
     pods: Annotated[list[PodsInState], doc("The pods before any simulated change.")] = []
     differences: Annotated[list[RevisionDifference], doc("How the old revision differs.")] = []

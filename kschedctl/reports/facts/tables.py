@@ -57,7 +57,7 @@ def _nodes_tables(entry: Blocked, facts: WorkloadFacts, *, is_screen: bool) -> I
     if codes and not (is_screen and codes == {CauseCode.PVC_UNUSABLE}):  # No node has a part in that reason.
         is_sample = entry.workload.kind == "DaemonSet" and (entry.pods or 0) > sum(row.count for row in facts.nodes)
         title = "why not for one of its pods" if is_sample else "why not"
-        yield filter_table(title, facts.nodes, short_name(facts.nodes_for) if facts.nodes_for else "")
+        yield filter_table(title, facts.nodes, short_name(facts.nodes_for) if facts.nodes_for else facts.nodes_for_pod)
 
 
 def _evictions_table(entries: Sequence[Blocked]) -> Table:
