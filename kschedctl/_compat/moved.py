@@ -256,6 +256,7 @@ MOVED: Final = {
     "sources.intake:Origin": "sources.provenance:DocumentOrigin",
     "sources.redaction.rules:KEPT_KINDS": "sources.redaction.values",
     "sources.snapshot:Origin": "sources.snapshot:RecordedOrigin",
+    "sources.operators.prometheus": "_compat.prometheus",
     "sources.spark_application": "sources.operators.spark",
     "scheduler.volumes.binding:Finding": "scheduler.volumes.binding:ClaimConflict",
     "scheduler.volumes.binding:Obstacle": "scheduler.volumes.binding:ConflictReason",

@@ -60,6 +60,7 @@ from kschedctl.simulation.pod_groups import schedules_groups
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import outcome_reason
+from kschedctl.sources.embedded_template import is_placeholder
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
@@ -438,7 +439,9 @@ def _counted_objects(
 ) -> list[tuple[Pod | Workload, bool]]:
     """Return each pod or workload to count, and whether it has passed admission already."""
     counted: list[tuple[Pod | Workload, bool]] = [
-        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
+        (obj, False)
+        for obj in manifest_set.objects
+        if isinstance(obj, (Pod, *WORKLOAD_TYPES)) and not is_placeholder(obj)
     ]
     for reference in request.references:
         named = _referenced_workload(prepared, reference, request.namespace or "default")

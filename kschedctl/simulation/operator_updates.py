@@ -7,11 +7,13 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
-from kschedctl.workloads import Workload, replica_count, workload_key
+from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_sets import CHANGED_DIGEST
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
@@ -23,6 +25,16 @@ def replaced_pods(api_state: ApiState, workload: Workload) -> list[Pod]:
     else:
         pods = _named_pods(api_state, workload, (*running.names, *running.surplus))
     return list({pod.name: pod for pod in (*pods, *api_state.descendant_pods(workload_key(workload)))}.values())
+
+
+def earlier_pods(store: Store, manifests: Iterable[TopLevel]) -> dict[WorkloadKey, list[Pod]]:
+    """Return the pods that ran for each custom resource of a release. Their owners may not lead to it."""
+    pods: dict[WorkloadKey, dict[str, Pod]] = {}
+    for obj in manifests:
+        if running := running_pods(obj):
+            for pod in _named_pods(store, obj, (*running.names, *running.surplus)):
+                pods.setdefault(user_facing_key(obj), {})[pod.name] = pod
+    return {key: list(pods_by_name.values()) for key, pods_by_name in pods.items()}
 
 
 def apply_running_resource(api_state: ApiState, workload: Workload) -> bool:
@@ -74,5 +86,5 @@ def _for_missing_pods(api_state: ApiState, workload: ReplicaSet, pods: list[Pod]
     return replace(workload, spec=replace(workload.spec, replicas=replicas - len(kept)))
 
 
-def _named_pods(api_state: ApiState, workload: Workload, names: Iterable[str]) -> list[Pod]:
-    return [pod for name in names if (pod := api_state.find(Pod, name, workload.namespace)) is not None]
+def _named_pods(store: Store, workload: TopLevel, names: Iterable[str]) -> list[Pod]:
+    return [pod for name in names if (pod := store.find(Pod, name, workload.namespace)) is not None]

@@ -28,11 +28,13 @@ ELASTIC: Final = "kschedctl.dev/elastic"
 TEMPLATE_FROM: Final = "kschedctl.dev/template-from"
 """These annotations carry the `EmbeddedTemplate` attributes of the same names, one value per line."""
 STRATEGY: Final = "kschedctl.dev/strategy"
+PLACEHOLDER_PATH: Final = ("kind",)
+"""The path of the template that stands for a resource which was evaluated, and has no pods of its own."""
 RUNNING: Final = "kschedctl.dev/running"
 RESOURCES_AT: Final = "kschedctl.dev/resources-at"
 
 
-class RunningPods(Struct, frozen=True):
+class OperatorPods(Struct, frozen=True):
     """The pods that an operator has already created from a template.
 
     Attributes:
@@ -119,7 +121,7 @@ class EmbeddedTemplate(Struct, frozen=True):
     is_instance: bool = False
     affects: Mapping[str, str] = {}
     resources_path: FieldPath = ()
-    running: RunningPods | None = None
+    running: OperatorPods | None = None
 
     @property
     def workload_kind(self) -> str:
@@ -229,10 +231,10 @@ def staged_strategy(obj: TopLevel) -> StagedStrategy | None:
     return msgspec.json.decode(annotation, type=StagedStrategy) if annotation else None
 
 
-def running_pods(obj: TopLevel) -> RunningPods | None:
+def running_pods(obj: TopLevel) -> OperatorPods | None:
     """Return the pods that a synthetic workload replaces, or None if they are all those of its custom resource."""
     annotation = obj.metadata.annotations.get(RUNNING)
-    return msgspec.json.decode(annotation, type=RunningPods) if annotation else None
+    return msgspec.json.decode(annotation, type=OperatorPods) if annotation else None
 
 
 def resources_path(obj: TopLevel) -> FieldPath:
@@ -247,6 +249,11 @@ def written_pod_field(obj: TopLevel, pod_path: FieldPath) -> FieldPath | None:
     if (path := resources_path(obj)) and pod_path[:4] == ("spec", "containers", 0, "resources"):
         return (*path, *pod_path[4:])
     return None
+
+
+def is_placeholder(obj: TopLevel) -> bool:
+    """Return whether a synthetic workload stands for a custom resource without pods."""
+    return embedded_template_path(obj) == PLACEHOLDER_PATH
 
 
 def has_synthesized_template(obj: TopLevel) -> bool:

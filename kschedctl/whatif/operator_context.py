@@ -25,6 +25,7 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.running_resources import RunningResources
 
+_BUNDLE_MARKS: Final[tuple[str, ...]] = (BUNDLE_DEPTH, BUNDLE_OPTIONS)
 _SPEC_DIGEST: Final = "kschedctl.dev/spec-digest"
 """Makes the workloads of two revisions differ if only settings of the application do."""
 
@@ -99,7 +100,7 @@ def _replace_objects(objects: list[TopLevel], document: ManifestDocument, templa
     digest = sha256(json.dumps(document.data.get("spec"), sort_keys=True).encode()).hexdigest()[:16]
     for index, obj in zip(document.object_indexes, derived, strict=True):
         old = objects[index].metadata
-        marks = {key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS) if key in old.annotations}
+        marks = {key: value for key, value in old.annotations.items() if key in _BUNDLE_MARKS}
         if has_synthesized_template(obj):
             marks[_SPEC_DIGEST] = digest
         obj = replace(obj, metadata=replace(obj.metadata, annotations=obj.metadata.annotations | marks))

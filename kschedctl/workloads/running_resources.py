@@ -17,7 +17,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
-from kschedctl.sources.embedded_template import EmbeddedTemplate, RunningPods
+from kschedctl.sources.embedded_template import EmbeddedTemplate, OperatorPods
 from kschedctl.sources.operators.templates import REQUIRED_AFFINITY_FIELD, claim_volume, with_spec
 from kschedctl.sources.typed_decoding import decode
 from kschedctl.sources.untyped_data import mapping_at, value_at
@@ -170,12 +170,12 @@ def _with_sidecars(template: EmbeddedTemplate, pods: Iterable[Pod]) -> EmbeddedT
     return with_spec(template, containers=missing(pod.spec.containers), initContainers=missing(native_sidecars))
 
 
-def _running_pods(template: EmbeddedTemplate, pods: Sequence[Pod]) -> RunningPods:
+def _running_pods(template: EmbeddedTemplate, pods: Sequence[Pod]) -> OperatorPods:
     if not pods:
-        return RunningPods()
+        return OperatorPods()
     spec = default_pod_spec(decode(template.data["spec"], PodSpec))
     scheduled = [pod for pod in pods if pod.spec.node_name]
-    return RunningPods(
+    return OperatorPods(
         names=tuple(sorted(pod.name for pod in pods)),
         is_current=bool(template.replicas) and all(_shows(default_pod_spec(pod.spec), spec) for pod in pods),
         resources=to_document(_main_container(template, scheduled[0]).resources) if scheduled else {},
@@ -186,8 +186,11 @@ def _shows(live: PodSpec, wanted: PodSpec) -> bool:
     """Return whether a pod has the images, resources and placement that a template asks for."""
     containers = {container.name: container for container in (*live.containers, *live.init_containers)}
     for container in (*wanted.containers, *wanted.init_containers):
-        other = containers.get(container.name)
-        if other is None or _amounts(other) != _amounts(container) or not _has_image(other, container):
+        if (other := containers.get(container.name)) is None:
+            # Operator versions differ in the init containers that they add.
+            if container in wanted.containers or container.image != container.name:
+                return False
+        elif not (_has_amounts(other, container) and _has_image(other, container)):
             return False
     return (
         (wanted.node_selector or {}) == (live.node_selector or {})
@@ -199,8 +202,10 @@ def _shows(live: PodSpec, wanted: PodSpec) -> bool:
     )
 
 
-def _amounts(container: Container) -> object:
-    return parse_quantities(container.resources.requests), parse_quantities(container.resources.limits)
+def _has_amounts(live: Container, wanted: Container) -> bool:
+    """A LimitRange may have added further requests and limits."""
+    pairs = (live.resources.requests, wanted.resources.requests), (live.resources.limits, wanted.resources.limits)
+    return all(parse_quantities(actual).items() >= parse_quantities(asked).items() for actual, asked in pairs)
 
 
 def _has_image(live: Container, wanted: Container) -> bool:

@@ -261,3 +261,24 @@ def test_wrong_field_types_are_input_errors(name):
         except KschedError:
             rejected += 1
     assert rejected
+
+
+def test_restart_loses_no_margin_that_the_running_pods_lacked():
+    assert "safety margin" not in cli.ask("gate", [*nodes("5Gi"), *BROKERS], [pool()]).text
+
+
+def test_reasons_name_their_pod_if_the_pending_pods_differ():
+    node_sets = [{"name": name, "count": 1, "resources": size(name)} for name in ("6000000000", "7000000000")]
+    report = gate(nodes("5Gi"), [eck("Elasticsearch", nodeSets=node_sets)]).report
+    assert report["blocked"][0]["facts"]["nodesForPod"] == "x-es-6000000000-0"
+
+
+@pytest.mark.parametrize(("image", "code"), [("app:1", 0), ("app:2", 1)])
+def test_pods_that_differ_from_the_base_too_do_not_excuse_a_new_image(image, code):
+    base, release = ([eck("Kibana", count=2, image=name, resources=size("4Gi"))] for name in ("app:1", image))
+    assert gate([*nodes("5Gi"), *KIBANAS], release, "--base", "base.json", base=base).exit_code == code
+
+
+def test_resource_without_pods_is_not_explained_as_one():
+    assert "default/x " not in cli.ask("capacity", nodes("9Gi"), [pool(), strimzi("Kafka", kafka={})]).text
+    assert len(cli.ask_json("explain", nodes("9Gi"), [pool(), strimzi("Kafka", kafka={})]).report["items"]) == 2

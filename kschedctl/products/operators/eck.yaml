@@ -124,7 +124,11 @@ kinds:
   - <<: *application
     workloadName: "{$name}-kb"
     container: kibana
-    defaultResources: {requests: {memory: 2Gi}, limits: {memory: 2Gi}}
+    defaultResources:  # v3.3 still had 1Gi
+      $if: $pod/spec/containers/kibana/resources/limits/memory
+      matches: 1Gi
+      then: {requests: {memory: 1Gi}, limits: {memory: 1Gi}}
+      else: {requests: {memory: 2Gi}, limits: {memory: 2Gi}}
     labels:
       common.k8s.elastic.co/type: kibana
       kibana.k8s.elastic.co/name: $name

@@ -54,4 +54,6 @@ kinds:
       matches: 0[A-Za-z]*
       then: null
       else: /spec/override/statefulSet/spec/volumeClaimTemplates
-    unmodeled: [/spec/secretBackend/vault]  # Vault's injector adds an agent
+    annotations:
+      $if: /spec/secretBackend/vault
+      then: {$merge: [{vault.hashicorp.com/agent-inject: "true"}, /spec/secretBackend/vault/annotations]}

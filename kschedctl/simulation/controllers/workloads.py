@@ -81,7 +81,7 @@ class WorkloadController(Controller):
         """Replace one pod of an operator that restarts them in turn, and that waits while a peer has no node."""
         if not self._outdated_instances:
             return False
-        waiting = {pod.workload for pod in api_state.tracked_by_key.values() if not pod.placed}
+        waiting = {pod.workload for pod in api_state.tracked_by_key.values() if not (pod.placed or pod.was_pending)}
         for index, instance in enumerate(self._outdated_instances):
             if user_facing_key(instance) not in waiting:
                 del self._outdated_instances[index]

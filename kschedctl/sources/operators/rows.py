@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.kueue import QUEUE_LABEL
-from kschedctl.sources.embedded_template import EmbeddedTemplate, StagedStrategy
+from kschedctl.sources.embedded_template import PLACEHOLDER_PATH, EmbeddedTemplate, StagedStrategy
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.deployments import rolling_limits
@@ -30,9 +30,8 @@ _POD_FIELD: Final = re.compile(
 )
 """The usual names of fields that count, size or place pods."""
 _NO_PODS: Final = EmbeddedTemplate(
-    {"spec": {"containers": [container("none", {})]}}, (), 0, "", is_synthesized=True, selector={}
+    {"spec": {"containers": [container("none", {})]}}, PLACEHOLDER_PATH, 0, "", is_synthesized=True, selector={}
 )
-"""Stands for a resource that was evaluated and has no pods of its own."""
 
 
 class KindRows(Struct, frozen=True):

@@ -30,6 +30,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.document import raise_all
+from kschedctl.sources.embedded_template import is_placeholder
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
@@ -190,7 +191,7 @@ def candidates_from_manifests(
     located_objects = [
         (obj, location)
         for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
-        if id(obj) not in ignored_hook_ids
+        if id(obj) not in ignored_hook_ids and not is_placeholder(obj)
     ]
     other_entries = [(obj, location.file or "") for obj, location in located_objects if not isinstance(obj, Pod)]
     other_objects = tuple(obj for obj, _ in other_entries)

@@ -14,6 +14,7 @@ from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.operator_updates import earlier_pods
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import Stage
@@ -109,6 +110,9 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     # The manifest of an operator's resource gives its name to the pods of that operator's workloads.
     ownership = impact.before.api_state.ownership
     exposed = {ownership.top_owner(losses[0].pods[0].pod) for losses in before.values()}.union(before)
+    for key, pods in earlier_pods(impact.before.api_state.loaded, impact.after.spec.manifests).items():
+        if any(ownership.top_owner(pod) in exposed for pod in pods):
+            exposed.add(key)
     workloads = sorted(after.keys() - exposed - added - pending)
     if bystanders := [key for key in workloads if key not in impact.retried]:
         unlucky = _decided_by_order(impact, after[bystanders[0]][0].domain).intersection(bystanders)
