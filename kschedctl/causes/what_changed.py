@@ -220,10 +220,23 @@ class WhatChanged:
 
     def document(self, key: WorkloadKey) -> Any:
         """Return the JSON to patch for an object: its manifest as written, or else the live object, or else None."""
+        if key in self._custom_resources:
+            return self._custom_resources[key]
         obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
         if obj is None and (kind := find_kind(key.kind)):
             obj = self._cluster.find(kind.type, key.name, key.namespace)
         return obj and (self._manifest_documents.get(id(obj)) or to_document(obj))
+
+    @cached_property
+    def _custom_resources(self) -> Mapping[WorkloadKey, Any]:
+        """The manifest of each custom resource that sizes its pods in a known field."""
+        documents = self._release.raw_input.documents if self._release.raw_input else ()
+        return {
+            user_facing_key(stand_in): document.data
+            for document in documents
+            for index in document.object_indexes
+            if resources_path(stand_in := self._release.objects[index])
+        }
 
     @cached_property
     def _manifest_documents(self) -> Mapping[int, Any]:
@@ -249,18 +262,16 @@ class WhatChanged:
     def _resized_resources(self) -> Mapping[WorkloadKey, Sequence[Suspect]]:
         """The edits that give each custom resource the requests and limits of its running pods."""
         suspects: dict[WorkloadKey, list[Suspect]] = {}
-        for document in self._release.raw_input.documents if self._release.raw_input else ():
-            for stand_in in (self._release.objects[index] for index in document.object_indexes):
-                path = resources_path(stand_in)
-                running = running_pods(stand_in)
-                if path and running and running.resources and (written := value_at(document.data, pointer(*path))):
-                    key = user_facing_key(stand_in)
-                    old = deepcopy(document.data)
-                    value_at(old, pointer(*path)).update(_earlier_amounts(written, running.resources))
-                    edits = undone_differences(
-                        key, old, document.data, "its running pods", self._vocabulary.has, document.data
-                    )
-                    suspects.setdefault(key, []).extend(edits)
+        for stand_in in filter(resources_path, self._release.objects):
+            key = user_facing_key(stand_in)
+            document = self._custom_resources.get(key)
+            path = pointer(*resources_path(stand_in))
+            running = running_pods(stand_in)
+            if running and running.resources and (written := value_at(document, path)):
+                old = deepcopy(document)
+                value_at(old, path).update(_earlier_amounts(written, running.resources))
+                edits = undone_differences(key, old, document, "its running pods", self._vocabulary.has, document)
+                suspects.setdefault(key, []).extend(edits)
         return suspects
 
     def _own_suspects(self, key: WorkloadKey, workload: TopLevel) -> list[Suspect]:

@@ -150,6 +150,15 @@ def test_oversized_update_is_set_back_to_its_running_pods(name):
     assert "4Gi" in [operation.get("value") for change in changes for operation in change.get("patch") or ()]
 
 
+def test_several_amounts_of_a_resource_are_set_back_together():
+    release = rabbit(replicas=2, image="app:1", resources={"requests": {"cpu": "99", "memory": "40Gi"}})
+
+    first, *_ = gate([*nodes("13Gi"), *OPERATORS["rabbitmq"][1]], [release]).report["fixes"]
+
+    paths = {operation["path"] for change in first["changes"] for operation in change["patch"]}
+    assert paths == {"/spec/resources/requests/cpu", "/spec/resources/requests/memory"}
+
+
 @pytest.mark.parametrize(
     ("release", "expected"),
     [
