@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -37,3 +37,12 @@ def mapping_at(raw_data: Mapping[str, Any], *path: str | int) -> Mapping[str, An
     """Return the mapping at a path, or an empty one if the value is missing or not a mapping."""
     nested_value = value_at(raw_data, path)
     return nested_value if isinstance(nested_value, Mapping) else _EMPTY_MAPPING
+
+
+def scalars_in(data: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
+    """Yield each string, number and boolean with its path."""
+    if isinstance(data, dict | list | tuple):
+        for key, child in data.items() if isinstance(data, dict) else enumerate(data):
+            yield from scalars_in(child, (*path, key))
+    elif data is not None:
+        yield path, data

@@ -301,10 +301,10 @@ OLD_SLICE = "apiVersion: resource.k8s.io/v1alpha3\nkind: ResourceSlice\nmetadata
 
 
 def test_unsupported_version_falls_back_to_nearest_with_caveat(run):
-    arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.33")
+    arguments = explain_args("explain-somewhere", "--kubernetes-version", "1.31")
     result = run(*arguments)
     assert result.code == 0
-    assert "Kubernetes 1.33 is not supported This result is for 1.34" in " ".join(result.out.split())
+    assert "Kubernetes 1.31 is not supported This result is for 1.34" in " ".join(result.out.split())
     assert run(*arguments, "--strict-caveats").code == 2
 
 

@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.errors import Place
+from kschedctl.findings.finding import CheckDefinition, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import ClusterInput
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods
+from kschedctl.findings.version_differences import differences_in_manifest, differences_in_pod
+from kschedctl.findings.wording import title_of
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.products.add_on_versions import ADD_ONS
+from kschedctl.products.older_kubernetes import COMPARED_VERSIONS, VersionDifference
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.framework.versions import DEFAULT, is_version, parse_version
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.workload import user_facing_key
 
 _DIFFERS: Final = "the cluster runs another version"
 _COMPARE_VERSIONS: Final = "Check the Kubernetes changelog for scheduling changes between those two versions"
@@ -27,7 +36,8 @@ UNKNOWN_VERSION = register(
     "unknown-version",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "The Kubernetes version is not supported, so the nearest one was simulated.",
+    "The Kubernetes version is not supported, so the nearest one was simulated. "
+    "A note for 1.32 and 1.33, unless the input uses something that differs.",
     "this Kubernetes version is not supported",
     _COMPARE_VERSIONS,
 )
@@ -50,7 +60,12 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
         if is_version(version) and not scheduler_version.matches_cluster_version(parse_version(version)):
             yield OTHER_VERSION.finding(f"the cluster runs {version}, but this result is for {scheduler_version}")
     evidence = [f"This result is for {scheduler_version}, the nearest supported version."]
-    if scheduler_version.asked and kubelet_version:
+    if scheduler_version.asked in COMPARED_VERSIONS:
+        yield _check_of(cluster).finding(
+            f"Kubernetes {scheduler_version.asked} is simulated as {scheduler_version}, so node scores may differ",
+            weight=Weight.NOTE,
+        )
+    elif scheduler_version.asked and kubelet_version:
         yield VERSION_ASSUMED.finding(
             f"the nodes run kubelet {kubelet_version}, which is not supported", evidence=evidence
         )
@@ -62,6 +77,67 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
             "newest kubelet (see --kubernetes-version)",
             weight=Weight.NOTE,
         )
+
+
+@runs_on(AppliedObjects)
+def manifests_on_older_version(applied: AppliedObjects) -> Iterator[Finding]:
+    """Report the manifests that the cluster's version treats differently."""
+    cluster = applied.cluster
+    release = applied.release
+    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS or release.raw_input is None:
+        return
+    live_keys = {workload_key(obj) for obj in cluster.objects if isinstance(obj, WORKLOAD_TYPES)}
+    for document in release.raw_input.documents:
+        manifest = document.data
+        metadata = mapping_at(manifest, "metadata")
+        namespace = str(metadata.get("namespace") or release.namespace)
+        key = WorkloadKey(str(manifest.get("kind")), namespace, str(metadata.get("name")))
+        if document.object_indexes:
+            key = user_facing_key(release.objects[document.object_indexes[-1]])
+        earlier = release.base_document(manifest) if key in live_keys else None
+        yield from _findings(cluster, key, differences_in_manifest(version, manifest, earlier), document.place)
+
+
+@runs_on(AppliedWorkloads)
+def templates_on_older_version(applied: AppliedWorkloads) -> Iterator[Finding]:
+    """Report the pod templates that it treats differently. It may reject one that creates no pod yet."""
+    cluster = applied.manifests.cluster
+    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS:
+        return
+    for workload in applied.workloads:
+        if spec := pod_spec_of(workload):
+            yield from _findings(cluster, user_facing_key(workload), differences_in_pod(version, spec))
+
+
+@runs_on(CreatedPods)
+def pods_on_older_version(created: CreatedPods) -> Iterator[Finding]:
+    """Report the new and rescheduled pods that it treats differently."""
+    cluster = created.cluster
+    if (version := cluster.scheduler.version.asked) not in COMPARED_VERSIONS:
+        return
+    for pod in {record.pod_class.index: record.pod for record in created.pods}.values():
+        differences = differences_in_pod(version, (pod.source or pod).spec, is_rejected=bool(pod.violations))
+        yield from _findings(cluster, created.workload_of(pod), differences)
+    rejected = (*created.rejected, *(pod for pod, _ in created.refused))
+    for key, spec in {root_owner(pod, created.session.cluster.objects): pod.spec for pod in rejected}.items():
+        yield from _findings(cluster, key, differences_in_pod(version, spec, is_rejected=True))
+
+
+def _findings(
+    cluster: ClusterInput, key: WorkloadKey, differences: Iterable[VersionDifference], place: Place | None = None
+) -> Iterator[Finding]:
+    version = cluster.scheduler.version
+    for difference in differences:
+        yield _check_of(cluster).finding(
+            f"{title_of(key)} uses {difference.feature}, which Kubernetes {version.asked} {difference.effect}",
+            [key],
+            place=place,
+            next_step=f"Try it on a test cluster that runs {version.asked}, with the same feature gates",
+        )
+
+
+def _check_of(cluster: ClusterInput) -> CheckDefinition:
+    return VERSION_ASSUMED if cluster.kubelet_version else UNKNOWN_VERSION
 
 
 @runs_on(ClusterInput)
