@@ -58,8 +58,9 @@ class QuestionScope(Struct, frozen=True):
 
         if self.has_changes:
             return None
-        is_confined = explicit_namespace(self.namespace) and not self.is_release
-        namespaces = set[str]() if is_confined else _manifest_namespaces(self.manifests)
+        namespaces = _manifest_namespaces(self.manifests)
+        if namespaces is None and explicit_namespace(self.namespace) and not self.is_release:
+            namespaces = set()
         if namespaces is None:
             return None
         namespaces.update(reference.partition("/")[0] for reference in self.references if "/" in reference)

@@ -16,6 +16,7 @@ from kschedctl.causes.as_loaded import as_loaded, current_workload, desired_repl
 from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import FailedAttempt, pods_by_owner
 from kschedctl.causes.filter_wording import shortage_clause
+from kschedctl.causes.naming import NamedNodes
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import plural
@@ -80,9 +81,19 @@ def _request_remark(old_request: int, new_request: int, attempt: FailedAttempt) 
     rise = f"its {resource} request rises from {old_text} to {new_text}"
     if new_request == attempt.main.needs and not attempt.origin.demand:
         nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
+        if _exceeds_every_node(attempt):  # naming a zone or a pool would suggest that another one helps
+            nodes = NamedNodes(list(attempt.narrowing.all_nodes), scope="")
         headline = shortage_clause(attempt.main, nodes, f"its request rises from {old_text} to")
         return Remark("Growth", rise, reason=headline, stated_change=field)
     return Remark("Growth", rise, stated_change=field)
+
+
+def _exceeds_every_node(attempt: FailedAttempt) -> bool:
+    """Return whether the pod is too large for its own nodes, and the cluster has no larger ones."""
+    column = attempt.cluster.resources.column(attempt.main.cause.key)
+    if column is None or not attempt.main.too_large:
+        return False
+    return int(attempt.cluster.nodes.allocatable[:, column].max()) == attempt.main.max_allocatable
 
 
 def _scaling_remarks(

@@ -124,6 +124,7 @@ _HELM_EVENTS: Final = {
     "post-install": (Phase.POST, "install"),
     "post-upgrade": (Phase.POST, "upgrade"),
 }
+HELM_TEST_EVENTS: Final = ("test", "test-success")
 _SYNC_EVENTS: Final = {"PreSync": Phase.PRE, "Sync": Phase.MAIN, "PostSync": Phase.POST}
 _DELETE_POLICIES: Final = (
     (Option.DELETE_BEFORE, "before-hook-creation", "BeforeHookCreation"),
@@ -155,7 +156,7 @@ HELM: Final = DeployTool(
     },
     marks_hooks=False,
     hooks={_HELM_HOOK: _HELM_EVENTS},
-    other_events=("pre-delete", "post-delete", "pre-rollback", "post-rollback", "test", "test-success"),
+    other_events=("pre-delete", "post-delete", "pre-rollback", "post-rollback", *HELM_TEST_EVENTS),
     weights=(_HELM_WEIGHT,),
     options=(
         OptionRule(source=f"{_HELM}kube/client.go", option=Option.KEEP, key="helm.sh/resource-policy", value="keep"),

@@ -1,4 +1,4 @@
-"""Apply `-n` to manifests as kubectl does."""
+"""Apply `-n` to manifests as kubectl does, and to the output of a chart as Helm does."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.manifest_spec import pod_spec_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.sources.load import LoadedObjects
 
 
@@ -29,13 +31,26 @@ def with_default_namespace(obj: TopLevel, namespace: str | None) -> TopLevel:
 
 
 def namespace_conflicts(loaded_objects: LoadedObjects, namespace: str | None) -> Iterator[InputError]:
-    """Yield an error for each object whose namespace conflicts with `-n`."""
+    """Yield an error for each object whose namespace conflicts with `-n`. For Helm, that is only a default."""
     if not explicit_namespace(namespace):
         return
-    for i, obj in enumerate(loaded_objects.objects):
-        if KIND_BY_TYPE[type(obj)].namespaced and obj.metadata.namespace not in ("", namespace):
-            yield InputError(
-                f"{obj.kind} {obj.full_name} has a namespace that does not match -n {namespace}",
-                place=loaded_objects.place_of(i),
-                hint="For manifests in several namespaces, omit -n and any namespace key of a scenario.",
-            )
+    objects = {i: obj for i, obj in enumerate(loaded_objects.objects) if KIND_BY_TYPE[type(obj)].namespaced}
+    places = {i: loaded_objects.place_of(i) for i in objects}
+    helm_files = {
+        places[i].file
+        for i, obj in objects.items()
+        if places[i].template or CHART_LABEL in obj.metadata.labels.items()
+    }
+    # This is what `helm template` writes without -n. The release would be evaluated in the wrong namespace.
+    lacked_namespace = {obj.metadata.namespace for obj in objects.values() if pod_spec_of(obj)} == {"default"}
+    for i, obj in objects.items():
+        is_from_helm = places[i].file in helm_files
+        if obj.metadata.namespace in ("", namespace) or (is_from_helm and not lacked_namespace):
+            continue
+        yield InputError(
+            f"{obj.kind} {obj.full_name} has a namespace that does not match -n {namespace}",
+            place=places[i],
+            hint=f"Pass -n {namespace} to helm template too, or omit it here."
+            if is_from_helm
+            else "For manifests in several namespaces, omit -n and any namespace key of a scenario.",
+        )

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 from msgspec.structs import replace
 
@@ -18,9 +19,11 @@ from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import TEMPLATE_FROM, embedded_template_path
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.namespacing import namespace_conflicts, with_default_namespace
-from kschedctl.workloads import Ownership, WorkloadKey, workload_key
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey, workload_key
 from kschedctl.workloads.generate_name import with_generated_names
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.release import is_test_hook
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
@@ -50,6 +53,7 @@ def load_manifests(
     if not paths:
         return ManifestSet()
     loaded_input = load(paths, check_fields=True, pod_templates=pod_templates, stdin=stdin, observer=observer)
+    loaded_input = _without_test_hooks(loaded_input)
     raise_all([*namespace_conflicts(loaded_input, namespace), *_missing_name_errors(loaded_input)])
     objects = tuple(with_generated_names([with_default_namespace(obj, namespace) for obj in loaded_input.objects]))
     source_locations = tuple(map(loaded_input.place_of, range(len(loaded_input.objects))))
@@ -66,6 +70,30 @@ def load_manifests(
         skipped_objects,
         loaded_input,
         namespace=namespace or "default",
+    )
+
+
+def _without_test_hooks(loaded: LoadedObjects) -> LoadedObjects:
+    """Drop what only `helm test` creates. If no other object has pods, the question may be about those hooks."""
+
+    def is_test(manifest: Mapping[str, Any]) -> bool:
+        return is_test_hook(mapping_at(manifest, "metadata", "annotations"))
+
+    tests = [document for document in loaded.documents if is_test(document.data)]
+    dropped = {index for document in tests for index in document.object_indexes}
+    kept = [index for index in range(len(loaded.objects)) if index not in dropped]
+    if not (tests and any(isinstance(loaded.objects[index], (Pod, *WORKLOAD_TYPES)) for index in kept)):
+        return loaded
+    selected = loaded.select(kept)
+    skipped_tests = Counter((obj.api_version, obj.kind) for obj in loaded.skipped_objects if is_test(obj.data))
+    return replace(
+        selected,
+        documents=tuple(document for document in selected.documents if not is_test(document.data)),
+        unknown=tuple(
+            replace(field, index=kept.index(field.index)) for field in loaded.unknown if field.index in kept
+        ),
+        skipped=loaded.skipped - skipped_tests,
+        skipped_objects=tuple(obj for obj in loaded.skipped_objects if not is_test(obj.data)),
     )
 
 

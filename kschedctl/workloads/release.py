@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
@@ -22,6 +22,7 @@ from kschedctl.products.deploy_tools import (
     DEPLOY_TOOLS,
     FLUX,
     HELM,
+    HELM_TEST_EVENTS,
     HOOK_ANNOTATIONS,
     RELEASE_LABEL,
     DeployTool,
@@ -282,6 +283,12 @@ def hook_events(obj: TopLevel, tool: DeployTool) -> tuple[str, set[str]]:
 def is_hook(obj: TopLevel) -> bool:
     """Return whether an object is a hook of any deploy tool."""
     return any(obj.metadata.annotations.get(annotation) for annotation in HOOK_ANNOTATIONS)
+
+
+def is_test_hook(annotations: Mapping[str, object]) -> bool:
+    """Return whether only `helm test` creates an object with these annotations."""
+    events = ",".join(str(annotations[key]) for key in HOOK_ANNOTATIONS if annotations.get(key))
+    return _values(events, ignores_case=True).issubset(HELM_TEST_EVENTS)
 
 
 def runs_to_completion(obj: TopLevel) -> bool:

@@ -230,12 +230,13 @@ def _pool_requests(pool: PoolTotals) -> PoolRequests:
 def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioResult:
     """Build the result of a scenario that could not be run."""
     problems = problems_of(error)
+    hints = " ".join(dict.fromkeys(problem.hint for problem in problems if problem.hint))
     return ScenarioResult(
         name=scenario.name,
         description=scenario.description,
         source=SourcePlace.of(scenario.locate_field()),
         passed=False,
-        error="; ".join(". ".join(filter(None, (error_text(problem), problem.hint))) for problem in problems),
+        error=". ".join(filter(None, ("; ".join(map(error_text, problems)), hints))),
         expectations=[],
         simulation=None,
     )

@@ -17,6 +17,7 @@ from kschedctl.causes.symptom import filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
+from kschedctl.objects.pod import Pod
 from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.cause.model import RootCause
@@ -60,6 +61,8 @@ from kschedctl.whatif.disruption.outages import WorkloadOutage, workload_outages
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.release import is_hook
+from kschedctl.workloads.workload import user_facing_key
 
 QUEUE_ORDER_TEXT: Final = "by priority, then age, then input order; pods from manifests and changes come last"
 
@@ -132,10 +135,7 @@ def simulation_report(
         refused=kubelet_rejected_groups(tracked_pods),
         not_judged=list(unevaluated_pods),
         evictions=[victim_report(eviction) for eviction in simulation_result.evictions],
-        removed=[
-            RemovedPod(pod=pod.full_name, workload=str(workload), node=pod.spec.node_name or None)
-            for pod, workload in simulation_result.api_state.removed_pods
-        ],
+        removed=_removed_pods(simulation_result),
         lost=[pod.full_name for pod in simulation_result.lost_pods],
         outages=outage_reports(workload_outages(simulation_result, unevaluated_pods)),
         rollouts=[
@@ -470,3 +470,13 @@ def _daemon_set_target_node(tracked_pod: TrackedPod) -> NodeReport | None:
         return None
     pinned_node_name = pinned_node(tracked_pod.pod)
     return next((node for node in tracked_pod.inspected.nodes if node.name == pinned_node_name), None)
+
+
+def _removed_pods(result: simulate.SimulationResult) -> list[RemovedPod]:
+    """List the deleted pods, except those of a hook that the release both creates and deletes."""
+    hook_keys = {user_facing_key(obj) for obj in result.spec.manifests if is_hook(obj)}
+    return [
+        RemovedPod(pod=pod.full_name, workload=str(workload), node=pod.spec.node_name or None)
+        for pod, workload in result.api_state.removed_pods
+        if workload not in hook_keys or result.api_state.loaded.find(Pod, pod.name, pod.namespace)
+    ]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import cast
 
@@ -24,7 +24,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
-from kschedctl.workloads.release import is_hook
+from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
@@ -148,10 +148,12 @@ def _completed_rollouts(result: SimulationResult) -> set[WorkloadKey]:
     return {rollout.workload for rollout in result.rollouts if rollout.updated and not rollout.stuck}
 
 
-def _workloads_by_key(result: SimulationResult, pods: Iterable[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
+def _workloads_by_key(result: SimulationResult, pods: Sequence[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
     """Return the top-level workloads and the named pods. A custom resource has one object for each pod template."""
     api_state = result.api_state
     own_ids = set(map(id, result.spec.manifests))
+    if any(map(is_hook, pods)):
+        own_ids -= set(map(id, Release(result.spec.manifests, api_state.loaded.objects).skipped))
     objects: dict[WorkloadKey, Pod | Workload | None] = {
         workload_key(pod): api_state.find(Pod, pod.name, pod.namespace) for pod in pods
     }
