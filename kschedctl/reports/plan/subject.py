@@ -153,7 +153,8 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         yield f"Without new nodes, {pods} cannot be scheduled."
         yield as_sentence(f"for {short_name(entry.workload)}, {entry.cause.reason}")
     if report.bound is not None:
-        gap = room_for_saving_sentence(report.cost, report.bound, report.survives, has_prices=report.priced)
+        bound = max(report.bound, 1) if report.pending_without and not report.priced else report.bound
+        gap = room_for_saving_sentence(report.cost, bound, report.survives, has_prices=report.priced)
         yield gap or optimal_plan_sentence(has_prices=report.priced)
 
 
