@@ -20,6 +20,7 @@ from kschedctl.gitops.fields import invalid_fields
 from kschedctl.gitops.programs import Programs
 from kschedctl.gitops.source_ignore import SourceIgnore
 from kschedctl.products.sync_errors import SyncErrorCode
+from kschedctl.sources.value_origins import ValueOrigin
 
 _PINNED_REVISION: Final = re.compile(r"[0-9a-f]{40}|refs/tags/.*|([\w-]*[-/])?v?\d+\.\d+\.\d.*")
 
@@ -96,6 +97,7 @@ class Checkout:
         branches: The branches of this repository that sources name.
         sync_problems: What seems to keep its rendered applications from syncing.
         possible_url: The URL of another repository whose path also exists in this one.
+        value_origins: For each object, the changed Helm values that set its fields.
     """
 
     def __init__(self, root: Path, programs: Programs, previous: Checkout | None = None) -> None:
@@ -112,6 +114,7 @@ class Checkout:
         self.sync_problems: set[str] = set()
         self._refs = cache(self._list_refs)
         self.possible_url = ""
+        self.value_origins: dict[Key, list[ValueOrigin]] = defaultdict(list)
         self.owners: dict[Key, list[str]] = {}
         self.generated_secrets: set[tuple[str, str]] = set()
         self.acyclic_keys: set[Key] = set()

@@ -13,6 +13,7 @@ from kschedctl.products.sync_errors import REASON, RENDERED, SYNC_ERROR
 from kschedctl.sources.credentials import mask_credentials
 from kschedctl.sources.rendered_output import RENDERED_SUFFIX
 from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.value_origins import ValueOrigin
 
 
 def annotated_documents(checkout: Checkout) -> dict[str, list[Document]]:
@@ -51,7 +52,10 @@ def _annotated(checkout: Checkout, document: Document) -> Document:
 
 
 def file_texts(
-    documents: Mapping[str, list[Document]], names: Sequence[str], skipped_keys: set[Key]
+    documents: Mapping[str, list[Document]],
+    names: Sequence[str],
+    skipped_keys: set[Key],
+    origins: Mapping[Key, list[ValueOrigin]] | None = None,
 ) -> dict[str, str]:
     """Return a file for each of these applications, by name. An object that several have goes to the last."""
     # With generateName, each copy is an object of its own.
@@ -68,5 +72,5 @@ def file_texts(
             stem = re.sub(r"[^A-Za-z0-9_-]+", ".", name).strip(".")[:200] or "root"
             # Stems may collide, and some file systems ignore their case.
             file_name = stems.setdefault(stem.lower(), stem) + RENDERED_SUFFIX
-            texts[file_name] = texts.get(file_name, "") + dump(kept)
+            texts[file_name] = texts.get(file_name, "") + dump(kept, origins)
     return texts

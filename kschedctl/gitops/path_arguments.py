@@ -7,9 +7,10 @@ from pathlib import Path
 
 from kschedctl.errors import Place
 from kschedctl.gitops.boundary import children, inside, require_inside
+from kschedctl.gitops.changed_values import traced_template
 from kschedctl.gitops.checkout import Checkout
 from kschedctl.gitops.documents import Document, in_namespace, located, parse, parse_file
-from kschedctl.gitops.helm import ChartRelease, template
+from kschedctl.gitops.helm import ChartRelease
 from kschedctl.gitops.kustomize import build
 from kschedctl.gitops.repository_files import kustomization_in, read_text
 
@@ -59,4 +60,4 @@ def _render_chart(checkout: Checkout, chart: Path) -> list[Document]:
         flags=flags,
         is_upgrade=options.base is not None and (options.base / chart.relative_to(checkout.root)).is_dir(),
     )
-    return template(checkout.programs, release)
+    return traced_template(checkout, release, files)

@@ -181,5 +181,7 @@ def _write(
 
     # What another application still has is not deleted.
     skipped_keys = (keys_in(names) - keys_in(changed_names)) | ambiguous_keys
-    output.replace(file_texts(after, changed_names, set()), file_texts(before, changed_names, skipped_keys))
+    output.replace(
+        file_texts(after, changed_names, set(), head.value_origins), file_texts(before, changed_names, skipped_keys)
+    )
     return len(changed_names)

@@ -105,12 +105,11 @@ def run_scenario(
     if evaluation.impact is not None:
         margins = _margins(evaluation.impact, scenario.expectations, evaluation.outcomes, observer)
         impact = change_impact(evaluation.impact, margins, release)
-    sources = list(repository_sources(scenario, verdict, impact, release, open_stdin))
     diagnosis = ScenarioDiagnosis(verdict.simulation) if verdict.passed else _diagnose(baseline, evaluation)
 
-    report = scenario_report(
-        scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact, repository_sources=sources
-    )
+    report = scenario_report(scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact)
+    sources = repository_sources(scenario, verdict, impact, release, open_stdin, report.causes)
+    report = replace(report, repository_sources=list(sources))
     if fixes := diagnosis.fixes:
         from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
 

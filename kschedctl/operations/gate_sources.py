@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from typing import BinaryIO
 
 from kschedctl.errors import InputError, Place
+from kschedctl.objects.json_patch import pointer
 from kschedctl.reports.gate.model import ChangeImpact, GateFinding, Margin, RepositorySource, ScenarioVerdict
-from kschedctl.reports.model import Caveat, SourcePlace
+from kschedctl.reports.model import Blocked, Caveat, SourcePlace
 from kschedctl.sources.content import STDIN, Input, RenderedManifests
+from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.repository import Repository
+from kschedctl.sources.value_origins import value_origins
 from kschedctl.whatif.scenarios.scenario import Scenario
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import user_facing_key
@@ -24,6 +27,7 @@ def repository_sources(
     impact: ChangeImpact | None,
     release: ManifestSet,
     open_stdin: Callable[[], BinaryIO | None],
+    blocked: Sequence[Blocked] = (),
 ) -> Iterator[RepositorySource]:
     """Yield the line to edit for each finding in a Helm template's or a kustomization's output."""
     margins = impact.lost_margins if impact else []
@@ -35,6 +39,10 @@ def repository_sources(
     paths = {"stdin": STDIN} | {path: path for path in scenario.manifests if isinstance(path, RenderedManifests)}
     objects = {
         (place.file, place.document): obj for obj, place in zip(release.objects, release.source_locations, strict=True)
+    }
+    documents = {
+        (document.position.file, document.position.number): document
+        for document in (release.raw_input.documents if release.raw_input else ())
     }
 
     @cache
@@ -49,6 +57,9 @@ def repository_sources(
         obj = objects.get((place.file, place.document))
         line = place.line or 1
         kind, _, name = user_facing_key(obj) if obj else ("", "", "")
+        document = documents.get((place.file or "", place.document))
+        if document and (value_place := _failing_value(document, line, _blamed_paths(blocked, kind, name))):
+            return value_place
         line_text = b"".join(lines_of(place.file or "")[line - 1 : line]).decode(errors="replace")
         return repository.source_of(Place(place.file, template=place.template), kind, name, line_text)
 
@@ -58,5 +69,26 @@ def repository_sources(
             yield RepositorySource(place, SourcePlace.of(source))
     # Code scanning requires a location, and without a scenario file only the manifests have one.
     if not scenario_place.file and release.source_locations:
-        first_place = release.source_locations[0]
-        yield RepositorySource(scenario_place, SourcePlace.of(source_of(SourcePlace.of(first_place)) or first_place))
+        first_place = next((place for place in places if place.file), SourcePlace.of(release.source_locations[0]))
+        source = source_of(first_place)
+        yield RepositorySource(scenario_place, SourcePlace.of(source) if source else first_place)
+
+
+def _blamed_paths(blocked: Sequence[Blocked], kind: str, name: str) -> list[str]:
+    """Return the fields of an object that the causes name, the most likely first."""
+    return [
+        setting.path
+        for entry in blocked
+        for setting in entry.cause.settings
+        if setting.path and setting.object and (setting.object.kind, setting.object.name) == (kind, name)
+    ]
+
+
+def _failing_value(document: ManifestDocument, line: int, blamed_paths: Sequence[str]) -> Place | None:
+    """Locate the changed Helm value that sets a rendered line, or else a field that a cause names."""
+    origins = value_origins(document)
+    failing = [origin for origin in origins if document.position.line_of(origin.field) == line]
+    failing += (
+        origin for path in blamed_paths for origin in origins if f"{pointer(*origin.field)}/".startswith(f"{path}/")
+    )
+    return Place(failing[0].file, line=failing[0].line) if failing else None

@@ -13,11 +13,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kschedctl.gitops.boundary import children, descendants, inside, require_inside
+from kschedctl.gitops.changed_values import traced_template
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse, parse_file
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.fields import unsupported_fields, with_schema_spelling
-from kschedctl.gitops.helm import ChartRelease, dependency_downloads, template
+from kschedctl.gitops.helm import ChartRelease, dependency_downloads
 from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
 from kschedctl.gitops.repository_files import kustomization_in, read_text
 from kschedctl.products.gitops_fields import SPEC_FIELDS
@@ -76,7 +77,8 @@ class ApplicationSource:
             return list(
                 parse(build(self._checkout.programs, self._root, self._directory, edits, on_options=on_options))
             )
-        values, flags = _helm_arguments(options, self._files_at, self._expand)
+        files = _values_files(options, self._files_at)
+        values, flags = _helm_arguments(options, files, self._files_at, self._expand)
         release = ChartRelease(
             root=self._root,
             chart=self._directory,
@@ -87,7 +89,7 @@ class ApplicationSource:
             uses_dependency_build=True,
         )
         self._application.dependency_urls += dependency_downloads(self._root, self._directory)
-        return template(self._checkout.programs, release)
+        return traced_template(self._checkout, release, [file.path for file in files])
 
     def _with_overrides(self, source: Object) -> Object:
         """Follow mergeSourceParameters, which ignores the case of keys. Image Updater writes `forcestring`."""
@@ -141,10 +143,7 @@ class ApplicationSource:
         return [_File(root, require_inside(root, match)) for match in matches]
 
 
-def _helm_arguments(
-    helm: Object, files_at: Callable[[str], list[_File]], expand: Callable[[object], str]
-) -> tuple[list[str], list[str]]:
-    """Return values and flags. Parameters win over inline values, and those over files."""
+def _values_files(helm: Object, files_at: Callable[[str], list[_File]]) -> list[_File]:
     matches = {path: files_at(path) for path in helm.get("valueFiles") or ()}
     named = {file for path, files in matches.items() if not re.search(r"[*?\[]", path) for file in files}
     files: list[_File] = []
@@ -152,7 +151,14 @@ def _helm_arguments(
         if not (matched_files or helm.get("ignoreMissingValueFiles")):
             raise RenderError(f"values file {path} not found", SyncErrorCode.PATH_NOT_FOUND)
         files += (file for file in matched_files if file not in named or not re.search(r"[*?\[]", path))
-    values = [read_text(file.root, file.path) for file in dict.fromkeys(files)]
+    return list(dict.fromkeys(files))
+
+
+def _helm_arguments(
+    helm: Object, files: list[_File], files_at: Callable[[str], list[_File]], expand: Callable[[object], str]
+) -> tuple[list[str], list[str]]:
+    """Return values and flags. Parameters win over inline values, and those over files."""
+    values = [read_text(file.root, file.path) for file in files]
     # valuesObject replaces values; the two are not merged.
     values.append(
         helm.get("values") or ""

@@ -7,15 +7,17 @@ import json
 from pathlib import Path
 
 from kschedctl.gitops.boundary import inside
+from kschedctl.gitops.changed_values import traced_template
 from kschedctl.gitops.checkout import Checkout, RenderedApplication
 from kschedctl.gitops.documents import Document, Object, dump, get, in_namespace, merged, parse
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.flux.kustomizations import mark_owner
 from kschedctl.gitops.flux.references import controller_has, resolve, source_files
 from kschedctl.gitops.flux.values import read_values, release_values
-from kschedctl.gitops.helm import ChartRelease, template
+from kschedctl.gitops.helm import ChartRelease
 from kschedctl.gitops.kustomize import build
 from kschedctl.gitops.repository_files import read_text
+from kschedctl.products.deploy_tools import HELM_TEST_EVENTS
 from kschedctl.products.gitops_fields import POST_RENDERED_HOOKS
 from kschedctl.products.sync_errors import SyncErrorCode
 
@@ -41,7 +43,7 @@ def render_helm_release(checkout: Checkout, application: RenderedApplication) ->
         defaults=_default_values(root, chart_spec),
         is_upgrade=is_upgrade,
     )
-    documents = _post_rendered(checkout, resource, template(checkout.programs, release))
+    documents = _post_rendered(checkout, resource, traced_template(checkout, release))
     if get(spec, "test.enable") and not get(spec, "test.ignoreFailures") and any(map(_is_test, documents)):
         application.doubts["spec.test.enable runs test hooks, which are not simulated"] = None
     is_skipped = _hook_events if action.get("disableHooks") else _is_test
@@ -63,7 +65,7 @@ def _hook_events(document: Document) -> set[str]:
 
 def _is_test(document: Document) -> bool:
     events = _hook_events(document)
-    return bool(events) and events <= {"test", "test-success"}
+    return bool(events) and events.issubset(HELM_TEST_EVENTS)
 
 
 def _post_rendered(checkout: Checkout, resource: Object, documents: list[Document]) -> list[Document]:

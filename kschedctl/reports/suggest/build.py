@@ -253,6 +253,7 @@ def _step_report(
     # The patch of a manual step may hold a value that only stands in for the real one.
     edits = editor.edits([change for step in steps if not _has_stand_in(step) for change in step.changes])
     cluster_commands = _commands(first, [change for change in changes if change.file is None])
+    is_in_chart = not cluster_commands and any(edit.template for edit in edits)  # its edits say where it belongs
     return RemedyChange(
         kind=first.kind.value,
         text=_instruction(steps) if scope == "workload" else _with_places(steps),
@@ -262,7 +263,7 @@ def _step_report(
             *loss_sentences(_losses(steps)),
             first.effect,
             _recreation_sentence(first, definitions),
-            _source_sentence(steps, definitions, bool(cluster_commands)),
+            "" if is_in_chart else _source_sentence(steps, definitions, bool(cluster_commands)),
         ),
         commands=_commands(first, changes),
         edits=edits,

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.suggest.fixes import ManifestEdit
+from kschedctl.reports.suggest.fixes import HelmValue, ManifestEdit
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.provenance import ManifestDocument
+from kschedctl.sources.value_origins import value_origins
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
 from kschedctl.workloads.manifest_set import ManifestSet
+
+if TYPE_CHECKING:
+    from kschedctl.sources.manifest_edits import TextEdit
 
 
 class ReleaseEditor:
@@ -69,7 +73,21 @@ class ReleaseEditor:
                 added=edit.added,
                 is_easy_to_find=edit.layout.is_easy_to_find,
                 is_shared=edit.layout.is_shared,
+                value=_helm_value(document, edit),
             )
+
+
+def _helm_value(document: ManifestDocument, edit: TextEdit) -> HelmValue | None:
+    """Return the first changed value in the entry that an edit replaces or removes."""
+    path = (*edit.parent, edit.key)
+    for origin in value_origins(document):
+        if origin.field[: len(path)] == path:
+            removed, added = edit.with_key(origin.key[-1]) if origin.field == path else ([], [])
+            key = path_text(origin.key)
+            return HelmValue(
+                file=origin.file, line=origin.line, key=key, uses=origin.uses, removed=removed, added=added
+            )
+    return None
 
 
 def _patched_at(document: ManifestDocument, fix_patch: JsonPatch, parent: FieldPath) -> Place | None:

@@ -39,6 +39,17 @@ class RemedyNodes(ReportObject, frozen=True):
     count: Annotated[int, doc("How many.")]
 
 
+class HelmValue(ReportObject, frozen=True, kw_only=True):
+    """A changed line of a values file that sets a rendered field."""
+
+    file: Annotated[str, doc("The values file, relative to the root of the repository.")]
+    line: Annotated[int, doc("The line of the value.")]
+    key: Annotated[str, doc("The path of the value in that file.")]
+    uses: Annotated[int, doc("How many rendered fields it sets.")]
+    removed: Annotated[list[str], doc("Its entry. Empty unless the edit only replaces the value.")] = []
+    added: Annotated[list[str], doc("The entry to write instead.")] = []
+
+
 class ManifestEdit(ReportObject, frozen=True, kw_only=True):
     """A part of a tested patch, in the syntax of its manifest."""
 
@@ -52,6 +63,7 @@ class ManifestEdit(ReportObject, frozen=True, kw_only=True):
     added: Annotated[list[str], doc("The entries to add, without the indentation of `parent`.")] = []
     is_easy_to_find: Annotated[bool, doc("Whether the line is short and has the field only once.")] = False
     is_shared: Annotated[bool, doc("Whether a YAML anchor gives other fields the same value.")] = False
+    value: Annotated[HelmValue | None, doc("The Helm value behind `removed`, if `render` has traced it.")] = None
 
 
 class RemedyChange(ReportObject, frozen=True, kw_only=True):

@@ -87,7 +87,11 @@ def _assumes_repair(fix: FixReport) -> bool:
 
 def _action(step: RemedyChange) -> StepAction:
     commands = step.further_commands if step.edits else step.commands
-    return StepAction(step.text, list(_price(step)), commands, list(map(_shown_edit, _joined_edits(step.edits))))
+    shown_edits = list(map(_shown_edit, _joined_edits(step.edits)))
+    # One Helm value may set several fields.
+    distinct_edits = [edit for index, edit in enumerate(shown_edits) if edit not in shown_edits[:index]]
+    has_values = any(edit.value for edit in step.edits)
+    return StepAction(step.text, list(_price(step)), commands, distinct_edits if has_values else shown_edits)
 
 
 def _order_of_work(commands: Sequence[str]) -> str:
@@ -104,12 +108,22 @@ def _price(step: RemedyChange) -> Iterator[str]:
         yield as_sentence(step.consequence)
     if step.further_commands:
         yield _order_of_work([with_context(command, None) for command in step.further_commands])
-    if any(edit.template for edit in step.edits):
-        yield "Make the edit in the Helm chart or its values."
+    yield from _helm_sentences([edit for edit in step.edits if edit.template])
     if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):
         yield 'Below, "..." stands for the value in your file.'
     if any(edit.is_shared for edit in step.edits):
         yield "A YAML anchor shares this value, so copy it before you edit it."
+
+
+def _helm_sentences(edits: Sequence[ManifestEdit]) -> Iterator[str]:
+    """Say where to edit rendered fields. Helm silently ignores their paths in a values file."""
+    values = [edit.value for edit in edits if edit.value]
+    if names := [value.key if value.added else f"{value.key} ({value.file}:{value.line})" for value in values]:
+        yield f"In the Helm values, edit {format_names(list(dict.fromkeys(names)))}."
+    if any(values.count(value) < value.uses for value in values):
+        yield "That also changes other fields, which was not tested."
+    if len(values) < len(edits):
+        yield "The Helm values may use other keys than the rendered manifest, so check the template."
 
 
 def _joined_edits(edits: Sequence[ManifestEdit]) -> list[ManifestEdit]:
@@ -128,12 +142,16 @@ def _joined_edits(edits: Sequence[ManifestEdit]) -> list[ManifestEdit]:
 def _continues(first: ManifestEdit, second: ManifestEdit) -> bool:
     if (first.object, first.parent) != (second.object, second.parent) or first.last_line is None:
         return False
+    if first.value or second.value:
+        return False
     are_line_for_line = all(len(edit.removed) == len(edit.added) for edit in (first, second))
     return are_line_for_line and second.line in (first.last_line, first.last_line + 1)
 
 
 def _shown_edit(edit: ManifestEdit) -> ShownEdit:
     """Name the field and the object too, unless the line alone leads the reader to the place."""
+    if (value := edit.value) and value.added:
+        return ShownEdit(f"{value.file}:{value.line}", value.removed, value.added)
     is_generated = edit.file == "stdin" or edit.file.startswith((KUSTOMIZE_PREFIX, *_PIPES))
     location = edit.file
     if edit.line and not edit.file.startswith(KUSTOMIZE_PREFIX):
@@ -141,7 +159,7 @@ def _shown_edit(edit: ManifestEdit) -> ShownEdit:
         if edit.last_line and edit.last_line > edit.line:
             location += f"-{edit.last_line}"
     if edit.template:
-        location = edit.template if is_generated else f"{location}, from {edit.template}"
+        location = f"rendered from {edit.template}" if is_generated else f"{location}, from {edit.template}"
     needs_path = is_generated or not edit.is_easy_to_find
     if needs_path and not edit.template:
         location += f", {edit.object.kind} {edit.object.name}"
