@@ -24,7 +24,11 @@ def workload_table(
         pod_counts = _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after)))
         amounts = [_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources]
         rows.append(Row([change.workload, *[_action(change)] * with_action, pod_counts, *amounts]))
-    columns = [Column("workload", CellKind.NAME), *[Column("change")] * with_action, Column("pods", CellKind.NUMBER)]
+    columns = [
+        Column("workload", CellKind.NAME_CUT),
+        *[Column("change")] * with_action,
+        Column("pods", CellKind.NUMBER),
+    ]
     return Table([*columns, *_columns(resources, " requests")], rows, "workload", limits)
 
 
