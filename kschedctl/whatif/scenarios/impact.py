@@ -14,6 +14,7 @@ from msgspec.structs import asdict, replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace, Service
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -21,6 +22,8 @@ from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.operator_updates import earlier_pods
+from kschedctl.sources.embedded_template import running_pods
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
@@ -137,6 +140,9 @@ class Impact:
         pods = [obj for obj in self._applied_objects if isinstance(obj, Pod)]
         before = _workloads_by_key(self.before, pods)
         after = _workloads_by_key(self.after, pods)
+        for key, running in earlier_pods(self.before.api_state.loaded, self.after.spec.manifests).items():
+            if not any(map(running_pods, before.get(key, ()))):
+                before[key] = [*running]
         return {
             key: (before.get(key, []), after.get(key, []))
             for key in sorted(before.keys() | after.keys())
@@ -170,6 +176,9 @@ def _workloads_by_key(result: SimulationResult, pods: Sequence[Pod]) -> dict[Wor
         owner_key = user_facing_key(live_workload or obj)
         if obj.metadata.controller is None or owner_key != key:
             objects_by_key.setdefault(owner_key, []).append(obj)
+    # These templates stand for the operator's workloads, and for the pods that an update has kept.
+    templates = (obj for obj in result.spec.manifests if isinstance(obj, WORKLOAD_TYPES) and running_pods(obj))
+    objects_by_key.update(group_pairs((user_facing_key(obj), obj) for obj in templates))
     return objects_by_key
 
 
@@ -198,6 +207,8 @@ def _wanted_pods(
 
 
 def _template_differs(old_objects: Sequence[Pod | Workload], new_objects: Sequence[Pod | Workload]) -> bool:
+    if any(isinstance(old, Pod) for old in old_objects):
+        return any(running and running.names and not running.is_current for running in map(running_pods, new_objects))
     return any(
         not (isinstance(old, Pod) or isinstance(new, Pod) or is_same_template(pod_template(new), pod_template(old)))
         for old, new in zip(old_objects, new_objects, strict=False)
