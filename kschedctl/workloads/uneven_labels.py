@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.well_known import BETA_ZONE, ZONE
+from kschedctl.objects.selectors import required_node_affinity
+from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
 from kschedctl.products.node_upgrades import is_platform_label
 from kschedctl.workloads.daemon_set import matches_node
 
@@ -40,6 +41,13 @@ def required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:
     if matches_without(keys) or not matches_without(set()):
         return keys & spread_keys
     return {key for key in keys if not matches_without({key})} or keys.intersection(node.metadata.labels)
+
+
+def selects_by_name(spec: PodSpec) -> bool:
+    """Return whether it can matter to a pod's node selector or required node affinity what a node is called."""
+    affinity = required_node_affinity(spec)
+    terms = affinity.node_selector_terms if affinity else ()
+    return HOSTNAME in selected_label_keys(spec) or any(term.match_fields for term in terms)
 
 
 def selected_label_keys(spec: PodSpec) -> set[str]:

@@ -16,9 +16,11 @@ from kschedctl.autoscaling.cluster_autoscaler.discovery import NOT_READY
 from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, NodeCensus
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler
 from kschedctl.autoscaling.cluster_autoscaler.spare_nodes import spread_keys
+from kschedctl.autoscaling.cluster_autoscaler.template_memory import TemplateMemory
 from kschedctl.autoscaling.daemon_overhead import overhead_shortage
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, PoolLimit
 from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_group_members import GKE_POOL
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
@@ -208,17 +210,7 @@ def group_candidates(
         for template in group.templates
         if not settings.is_in_failed_domain(template.node.metadata.labels)
     ]
-    # An empty node affects another only by adding a spread domain, so those in the same domains are tried together.
-    topology_keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
-    templates_by_domain: dict[tuple[str | None, ...], list[NewNode]] = {}
-    for template in templates:
-        domains = tuple(map(template.node.metadata.labels.get, topology_keys))
-        templates_by_domain.setdefault(domains, []).append(template)
-    template_fits = [
-        fit
-        for template_batch in templates_by_domain.values()
-        for fit in _template_fits(snapshot, template_batch, sample_pods, with_reasons=with_reasons)
-    ]
+    template_fits = _remembered_fits(snapshot, templates, sample_pods, with_reasons=with_reasons)
     candidates = []
     for name, group in autoscaler.groups.items():
         nodes_per_zone = census.nodes_per_zone[name]
@@ -229,6 +221,64 @@ def group_candidates(
         skip_reason = _skip_reason(group, group_size, group_fits, census.limits, unavailable_reason)
         candidates.append(GroupCandidate(group, group_size, nodes_per_zone, group_fits, skip_reason))
     return candidates
+
+
+def _by_spread_domain(templates: Sequence[NewNode], sample_pods: Sequence[PodRecord]) -> Iterable[list[NewNode]]:
+    """An empty node affects another only by adding a spread domain, so those in the same ones are tried together."""
+    keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
+    return group_pairs((tuple(map(new.node.metadata.labels.get, keys)), new) for new in templates).values()
+
+
+def _remembered_fits(
+    snapshot: ClusterSnapshot, templates: Sequence[NewNode], sample_pods: Sequence[PodRecord], *, with_reasons: bool
+) -> list[TemplateFit]:
+    """Try the pods on the templates, except for those whose results the snapshot's memory has."""
+    fits = []
+    for batch in _by_spread_domain(templates, sample_pods):
+        if snapshot.memory and any((new.pool, new.zone) not in snapshot.memory.node_infos for new in batch):
+            _learn_templates(snapshot, snapshot.memory, batch)
+        remembered = snapshot.memory and _fits_with_memory(
+            snapshot, snapshot.memory, batch, sample_pods, with_reasons=with_reasons
+        )
+        fits += remembered or _template_fits(snapshot, batch, sample_pods, with_reasons=with_reasons)
+    return fits
+
+
+def _learn_templates(snapshot: ClusterSnapshot, memory: TemplateMemory, templates: Sequence[NewNode]) -> None:
+    """Only the pods that start on a new node show whether the memory applies."""
+    with snapshot.fork():
+        for new, name in zip(templates, snapshot.add_nodes(templates), strict=True):
+            memory.node_infos[new.pool, new.zone] = TemplateNodeInfo(new.node, snapshot.free_resources(name))
+
+
+def _fits_with_memory(
+    snapshot: ClusterSnapshot,
+    memory: TemplateMemory,
+    templates: Sequence[NewNode],
+    sample_pods: Sequence[PodRecord],
+    *,
+    with_reasons: bool,
+) -> list[TemplateFit] | None:
+    keys = {pod.id: memory.keys(pod, templates, snapshot.cluster) or [] for pod in sample_pods}
+    if not (with_reasons or all(keys.values())):
+        return None  # reasons that cannot be remembered would slow down each later round
+    results = {pod_id: [memory.results[key] for key in own if key in memory.results] for pod_id, own in keys.items()}
+    if unknown := [pod for pod in sample_pods if len(results[pod.id]) < len(templates)]:
+        fits = _template_fits(snapshot, templates, unknown, with_reasons=True)
+        for index, pod in enumerate(unknown):
+            results[pod.id] = [(fit.rejections[index], fit.overheads[index]) for fit in fits]
+            memory.results.update(zip(keys[pod.id], results[pod.id], strict=False))
+    requests = [pod.pod_class.requests for pod in sample_pods]
+    return [
+        TemplateFit(
+            template,
+            memory.node_infos[template.pool, template.zone],
+            [rejection for rejection, _ in own],
+            [overhead for _, overhead in own],
+            requests,
+        )
+        for template, *own in zip(templates, *results.values(), strict=True)
+    ]
 
 
 def _template_fits(

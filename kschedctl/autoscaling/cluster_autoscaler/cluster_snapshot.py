@@ -11,6 +11,7 @@ import numpy as np
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.autoscaling.cluster_autoscaler.spare_nodes import SpareTrialNodes
+from kschedctl.autoscaling.cluster_autoscaler.template_memory import TemplateMemory
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -38,8 +39,10 @@ class ClusterSnapshot:
         framework: Framework,
         launch_nodes: NodeLauncher,
         daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None,
+        memory: TemplateMemory | None = None,
     ) -> None:
         self.cluster = cluster
+        self.memory = memory
         self._framework = framework
         self._launch_nodes = launch_nodes
         self._evaluation_cache = EvaluationCache()
@@ -86,6 +89,10 @@ class ClusterSnapshot:
         has_new_template = any(pool_zone not in self._daemon_pods for pool_zone in pool_zone_keys)
         self._spare_nodes.hide_idle_nodes()
         node_names, pending = self._launch_nodes(templates, has_new_template)
+        if has_new_template and self.memory is not None:
+            bound_ids = (pod_id for name in node_names for pod_id in cluster.usage.pods[cluster.nodes.row_of[name]])
+            self.memory.note_residents([*pending, *(cluster.pods.records[pod_id] for pod_id in bound_ids)])
+            self.memory = self.memory if self.memory.applies_to(cluster) else None
         for pod in sorted(pending, key=lambda pod: -pod.priority):
             self.place_anywhere(pod)
         # Admitting and filtering DaemonSet pods would dominate an estimate, so later nodes reuse the first one's.

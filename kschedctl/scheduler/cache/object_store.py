@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain
 from types import MappingProxyType
@@ -65,6 +65,10 @@ class ObjectStore:
     def shares(self, kind: type[TopLevel], other: ObjectStore) -> bool:
         """Return whether one store derives from the other without a change to the objects of a kind."""
         return self._objects_by_type.get(kind) is other._objects_by_type.get(kind)
+
+    def except_kinds(self, kinds: Container[type[TopLevel]]) -> Mapping[type[TopLevel], object]:
+        """Return the other objects, in a form that is quick to compare with that of a similar store."""
+        return {kind: objects for kind, objects in self._objects_by_type.items() if objects and kind not in kinds}
 
     def has_any(self, kind: type[TopLevel]) -> bool:
         """Return whether there is an object of a kind."""
