@@ -43,6 +43,10 @@ class Journal:
         """Return the current position, for `undo_to`."""
         return Mark(len(self._undo))
 
+    def forget(self) -> None:
+        """Free the undo steps, which hold on to replaced tables. No earlier mark may be used afterward."""
+        self._undo.clear()
+
     def undo_to(self, mark: Mark) -> None:
         """Undo every change since `mark`, newest first."""
         while len(self._undo) > mark:

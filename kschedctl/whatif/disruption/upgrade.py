@@ -172,6 +172,8 @@ class UpgradeSimulation(DrainSimulation):
         self._observer.progress("drains", len(self.steps), self.step_count)
         simulator = self.simulator
         api_state = self.api_state
+        if api_state.journal is None:  # outside a fork, nothing undoes the earlier steps
+            simulator.session.cluster.journal.forget()
         simulator.settle()
         self._cordon(map(_node_name, nodes))
         self.nodes = tuple(node.name for node in nodes)
