@@ -60,6 +60,7 @@ class Witnesses:
         self.store = store
         self._with_handwritten = with_handwritten
         self._overcommitted: dict[tuple[str, str, object], bool] = {}
+        self._mismatches: dict[tuple[str, str | None], tuple[Node, list[Mismatch]]] = {}
 
     @staticmethod
     def of(session: Session, *, with_handwritten: bool = False) -> Witnesses:
@@ -85,23 +86,33 @@ class Witnesses:
         node_field = mismatch.has
         if node_field is None or node_field.object != named(node):
             return None
-        pods = self.store.pods_on([node.name])
         if node_field.path.startswith("/status/allocatable/"):
             resource = mismatch.key
             # The result is cached, because every workload that lacks capacity asks about the same nodes.
             cache_key = node.name, resource, node.status.allocatable.get(resource)
             if cache_key not in self._overcommitted:
+                pods = self.store.pods_on([node.name])
                 self._overcommitted[cache_key] = _is_overcommitted(filter(self._is_witness, pods), node, resource)
             return mismatch if self._overcommitted[cache_key] else None
-        if node_field.path.startswith("/metadata/labels/"):
-            pods = [pod for pod in pods if mismatch.key in _selected_keys(pod.spec)]
-        elif _is_deliberate_taint(mismatch, node, pods):
-            return None
-        for pod in pods:
-            for witnessed in _compare_node(pod.spec, node):
-                if witnessed.has == node_field and _require_same_value(witnessed, mismatch) and self._is_witness(pod):
-                    return witnessed
+        is_label = node_field.path.startswith("/metadata/labels/")
+        for witnessed in self._mismatches_on(node, mismatch.key if is_label else None):
+            if witnessed.has == node_field and _require_same_value(witnessed, mismatch):
+                is_deliberate = not is_label and _is_deliberate_taint(mismatch, node, self.store.pods_on([node.name]))
+                return None if is_deliberate else witnessed
         return None
+
+    def _mismatches_on(self, node: Node, label: str | None) -> list[Mismatch]:
+        """Compare a node with its witnesses, or with those that select a `label`. Every blocked workload asks this."""
+        known_node, mismatches = self._mismatches.get((node.name, label), (None, []))
+        if known_node != node:
+            pods = (
+                pod for pod in self.store.pods_on([node.name]) if label is None or label in _selected_keys(pod.spec)
+            )
+            mismatches = [
+                mismatch for pod in pods for mismatch in _compare_node(pod.spec, node) if self._is_witness(pod)
+            ]
+            self._mismatches[node.name, label] = node, mismatches
+        return mismatches
 
     def mark_node_change(self, mismatch: Mismatch, node: Node) -> Mismatch:
         """Return the mismatch, marked as a change of the node if a pod that runs there fails in the same way."""

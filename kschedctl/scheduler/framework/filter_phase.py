@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from kschedctl.scheduler.cache.arrays import Column, Ints, Mask, group_by_values
 from kschedctl.scheduler.cache.bounded_cache import array_bytes
+from kschedctl.scheduler.cache.node_labels import encode_label_values
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.framework.plugin import AnyPlugin
 from kschedctl.scheduler.framework.status import Code, Detail, Status
@@ -139,7 +140,7 @@ class FilterPhase:
 
         With `ignores_amounts`, the details of plugins that declare `details_are_amounts` may differ within a group.
         """
-        columns = self._status_columns()
+        columns = self._status_columns(compares_texts=ignores_amounts)
         for plugin, verdicts in self.verdicts:
             if ignores_amounts and plugin.spec.details_are_amounts:
                 continue
@@ -170,7 +171,7 @@ class FilterPhase:
                     details += extremes
         return details_by_group
 
-    def _status_columns(self) -> list[Column]:
+    def _status_columns(self, *, compares_texts: bool = False) -> list[Column]:
         columns: list[Column] = [self._first_failing_plugin]
         has_own_text = np.zeros(len(self.rows), bool)
         if self._nominated_rejections is not None:
@@ -180,7 +181,14 @@ class FilterPhase:
                 columns.append(verdicts.codes)
             for reason_mask, reason in verdicts.reasons:
                 columns.append(reason_mask)
-                if not isinstance(reason, str):
+                if isinstance(reason, str):
+                    continue
+                if compares_texts:
+                    texts = [
+                        reason(row) if has_reason else None for row, has_reason in enumerate(reason_mask.tolist())
+                    ]
+                    columns.append(encode_label_values(texts, {}))
+                else:
                     has_own_text |= reason_mask
         return [*columns, np.arange(1, len(has_own_text) + 1) * has_own_text] if has_own_text.any() else columns
 

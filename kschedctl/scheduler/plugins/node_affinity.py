@@ -34,6 +34,7 @@ from kschedctl.scheduler.framework.verdicts import PASS, Verdicts, first_failure
 from kschedctl.scheduler.plugins.explanations.node_labels import added_affinity_mismatch, label_mismatches
 from kschedctl.scheduler.plugins.explanations.preferred_node_affinity import preferred_affinity_score_gap
 from kschedctl.scheduler.plugins.signatures import SignatureFragments, node_affinity_signature
+from kschedctl.workloads.uneven_labels import selected_label_keys, selects_by_name
 
 REASON_POD_AFFINITY_MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 REASON_ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
@@ -142,6 +143,12 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
     def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
         """Attribute the rejection to the pod's required node affinity."""
         return Cause(CauseCode.NODE_AFFINITY)
+
+    def detail_inputs(self, state: _PreFilterState, rows: Rows) -> list[Ints] | None:
+        """Return the labels that the pod selects, unless a node's name or the profile has a say."""
+        if self._added_node_selector is not None or selects_by_name(state.spec):
+            return None
+        return [rows.column(rows.cluster.nodes.column(key).codes) for key in sorted(selected_label_keys(state.spec))]
 
     def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the node labels that fail the selector or each term."""

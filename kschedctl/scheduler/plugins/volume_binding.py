@@ -8,7 +8,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.objects.go_semantics import quote, round_half_away
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -182,12 +182,18 @@ class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
         """Return whether any PVC must be bound or provisioned."""
         return state is not None and bool(state.volumes.delayed)
 
-    def details_of(self, state: _BindingState, rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
-        """Return details for many rows, sharing them between nodes that cannot reach the same PVs."""
+    def detail_inputs(self, state: _BindingState, rows: Rows) -> list[Mask] | None:
+        """Return which rows cannot reach each PV, if nothing else rejects any."""
         conflicts = state.binding_result.conflicts
         if {conflict.reason for conflict in conflicts} != {ConflictReason.VOLUME_UNREACHABLE}:
+            return None
+        return [conflict.mask[rows.index] for conflict in conflicts]
+
+    def details_of(self, state: _BindingState, rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between nodes that cannot reach the same PVs."""
+        if (masks := self.detail_inputs(state, rows)) is None:
             return super().details_of(state, rows, index)
-        keys = list(zip(*(conflict.mask[rows.index[index]].tolist() for conflict in conflicts), strict=True))
+        keys = list(zip(*(mask[index].tolist() for mask in masks), strict=True))
         row_by_key = dict(zip(keys, index.tolist(), strict=True))
         details = {key: self.details(state, rows, row) for key, row in row_by_key.items()}
         return [details[key] for key in keys]

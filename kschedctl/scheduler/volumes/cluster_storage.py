@@ -6,7 +6,9 @@ from collections.abc import Mapping
 from functools import cached_property
 
 import numpy as np
+from msgspec.structs import replace
 
+from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.lasting_extension import LastingExtension
 from kschedctl.scheduler.cache.node_labels import NodeLabels
@@ -20,6 +22,17 @@ from kschedctl.scheduler.volumes.csi_nodes import CountedPlugins, CsiNodeColumns
 from kschedctl.scheduler.volumes.volume_users import VolumeUsers
 
 
+class _VolumeIndex(LastingExtension):
+    """What outlasts a new node, which brings a CSINode. The `catalog` has outdated ones."""
+
+    read_kinds = tuple(kind for kind in STORAGE_KINDS if kind is not CsiNode)
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self.objects = cluster.objects
+        self.catalog = StorageCatalog.from_store(cluster.objects)
+        self.by_class = ClassAttachments()
+
+
 class ClusterStorage(LastingExtension):
     """The state shared by the volume plugins.
 
@@ -31,10 +44,14 @@ class ClusterStorage(LastingExtension):
     read_kinds = STORAGE_KINDS
 
     def __init__(self, cluster: ClusterState) -> None:
-        self.catalog = StorageCatalog.from_store(cluster.objects)
+        index = cluster.extension(_VolumeIndex, _VolumeIndex)
+        if not index.outlasts(index.objects, cluster.objects):  # a change with `keep_derived` does not drop it
+            index = _VolumeIndex(cluster)
+        csi_nodes = {name: csi_node for (_, name), csi_node in cluster.objects.all(CsiNode).items()}
+        self.catalog = replace(index.catalog, csi_nodes=csi_nodes)
         self.assumed = AssumedBindings()
         self._cluster = cluster
-        self._by_class = ClassAttachments()
+        self._by_class = index.by_class
         self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed, self._by_class)
 
     @classmethod
