@@ -31,6 +31,7 @@ from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.slack import SlackMeter
+from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.workloads import WorkloadKey
 
@@ -263,11 +264,11 @@ class Simulator:
         return tracked_pods
 
     @contextmanager
-    def fork(self) -> Iterator[Simulator]:
+    def fork(self, *, without: Container[Key] = ()) -> Iterator[Simulator]:
         """Yield a simulator for the same cluster, and undo its changes afterward unless it calls `keep`.
 
         The fork costs what it changes. Its history starts empty, and it sees unscheduled pods as already pending.
-        Do not use this simulator while the fork is open.
+        It never tries those in `without`. Do not use this simulator while the fork is open.
         """
         self.sync()
         cluster = self.session.cluster
@@ -276,7 +277,7 @@ class Simulator:
         fork = Simulator(api_state, self.session)
         fork.make_loop = self.make_loop
         fork.informer.resizing_pods = self.informer.resizing_pods
-        for tracked_pod in self._sync_unscheduled_pods():
+        for tracked_pod in (pod for pod in self._sync_unscheduled_pods() if pod.key not in without):
             in_permit = tracked_pod.record is not None and cluster.pods.node[tracked_pod.record.id] >= 0
             if not in_permit and (pod := api_state.pod(tracked_pod.key)) is not None:
                 api_state.enqueue(pod, tracked_pod.record)

@@ -228,7 +228,11 @@ def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
         objects += app(f"w{index}", *rng.sample(names, rng.randint(1, 3)), cpu=rng.choice([200, 900, 1900]), pod=rule)
     proven = []
     covers_rollout = SpareNodes.covers_rollout
-    monkeypatch.setattr(SpareNodes, "covers_rollout", lambda *args: proven.append(covers_rollout(*args)) or proven[-1])
+    monkeypatch.setattr(
+        SpareNodes,
+        "covers_rollout",
+        lambda *args, **options: proven.append(covers_rollout(*args, **options)) or proven[-1],
+    )
     with_proofs = checked(tmp_path, *objects)
     for name in ("covers_rollout", "covers_deletion", "covers_failure", "covers_drain"):
         monkeypatch.setattr(SpareNodes, name, lambda *_, **__: False)

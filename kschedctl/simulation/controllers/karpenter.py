@@ -369,6 +369,15 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
     return nodes
 
 
+def launching_nodes(api_state: ApiState) -> list[Node]:
+    """Return the nodes that a pass can add for the NodeClaims that have none yet."""
+    return [
+        node_from_launched_claim(state.claim, node_class_types(api_state, state.claim.spec.node_class_ref)).node
+        for state in _state_nodes_with_usage(api_state)
+        if state.node is None and state.claim is not None
+    ]
+
+
 def _launching_claims(store: Store) -> set[str]:
     all_state_nodes = state_nodes(store.all(Node), store.all(NodeClaim))
     return {

@@ -6,7 +6,7 @@ enough to do that on only so many nodes, wherever they land and in whatever orde
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -81,17 +81,30 @@ class Crowding:
                 self._free_attachments if any(attachments) else np.zeros(len(is_left)),
             ]
         )
-        totals = requests.sum(axis=0)
-        excluding_count = sum(map(_excludes_others, classes))
-        for pod, own in zip(pods, requests, strict=True):
-            # A pod with such a rule may lose a node to any other, however little that requests.
-            rivals = len(pods) - 1 if _excludes_others(pod.pod_class) else excluding_count
+        excluding = {index for index, pod_class in enumerate(classes) if _excludes_others(pod_class)}
+        for index in {id(pod): index for index, pod in enumerate(pods)}.values():  # one of equivalent pods
+            pod = pods[index]
+            others = np.delete(requests, index, axis=0)
+            # A pod may lose a node to one that it cannot share it with, however little that requests.
+            suspects = set(range(len(pods))) - {index} if index in excluding else excluding
+            rivals = sum(_may_conflict(pod.pod_class, classes[other], cluster.copied_labels) for other in suspects)
             for rows in pod.rows_by_domain(is_left):
                 if len(rows) >= len(pods) + unknown_pods:
                     continue
-                if len(rows) <= unknown_pods + rivals + _fillable_nodes(free[rows], own, totals):
+                if len(rows) <= unknown_pods + rivals + _fillable_nodes(free[rows], requests[index], others):
                     return False
         return True
+
+    def slots(self, pod: FeasibleNodes) -> int:
+        """Return how many replicas of a pod are certain to be scheduled, if no other pod is."""
+        if _excludes_others(pod.pod_class) or may_attach(pod.pod_class.pod):
+            return pod.count
+        cluster = self._cluster
+        requests = cluster.pods.classes.requests[pod.pod_class.index]
+        free = (cluster.nodes.allocatable - cluster.usage.requested)[:, requests > 0]
+        free_pods = cluster.nodes.allowed_pods - cluster.usage.pod_count
+        by_node = np.column_stack([free // requests[requests > 0], free_pods]).min(axis=1).clip(1)
+        return min(sum(by_node[rows].tolist()) for rows in pod.rows_by_domain(cluster.present.mask))
 
     @cached_property
     def _free_attachments(self) -> Floats:
@@ -110,14 +123,33 @@ def _excludes_others(pod_class: PodClass) -> bool:
     return bool(pod_class.ports or pod_class.terms.required_anti or legacy_disks(pod_class.spec))
 
 
-def _fillable_nodes(free: Floats, own: Floats, totals: Floats) -> int:
+def _may_conflict(first: PodClass, second: PodClass, copied_labels: Container[str]) -> bool:
+    """Return False if only capacity can keep two pods apart. A pod gets the `copied_labels` when it is bound."""
+    if (first.ports and second.ports) or (legacy_disks(first.spec) and legacy_disks(second.spec)):
+        return True
+    return any(
+        term.selector.matches(other.labels) or any(rule.key in copied_labels for rule in term.selector.requirements)
+        for owner, other in ((first, second), (second, first))
+        for term in owner.terms.required_anti
+    )
+
+
+def _fillable_nodes(free: Floats, own: Floats, others: Floats) -> int:
     """Return on how many nodes at most the other pods can leave too little for one.
 
     Args:
         free: (n, R), the free amounts of the nodes.
         own: (R,), what the pod requests.
-        totals: (R,), what all pods request, including this one.
+        others: (k, R), what the other pods request.
     """
-    is_needed = own > 0
-    spare = np.sort((free - own)[:, is_needed].clip(0), axis=0)
-    return int(np.count_nonzero(spare.cumsum(axis=0) <= (totals - own)[is_needed] * _ROUNDING))
+    spare = (free - own).clip(0)
+    totals = others.sum(axis=0)
+    counts = np.count_nonzero(np.sort(spare, axis=0).cumsum(axis=0) <= totals * _ROUNDING, axis=0)
+    is_scarce = (own > 0) & (totals > 0) & (counts > 0)
+    if not is_scarce.any():
+        return 0
+    # The counts let one pod use its cpu on one node and its memory on another. So also weigh each pod by its largest
+    # share of the totals: a node is full only once its pods outweigh the smallest share that it has to spare.
+    weight = (others[:, is_scarce] / totals[is_scarce]).max(axis=1).sum()
+    shares = np.sort((spare[:, is_scarce] / totals[is_scarce]).min(axis=1))
+    return min(int(counts[is_scarce].sum()), int(np.count_nonzero(shares.cumsum() <= weight * _ROUNDING)))

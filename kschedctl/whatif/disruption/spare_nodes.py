@@ -46,8 +46,9 @@ from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, to
 from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Key, pod_key
 from kschedctl.whatif.disruption.crowding import Crowding, FeasibleNodes
+from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -117,6 +118,11 @@ class SpareNodes:
         self._profiles_that_score: set[str] = set()
         self._displaced: dict[tuple[str, ...], list[tuple[Pod, _Replacement]] | None] = {}
 
+    @cached_property
+    def inert_pods(self) -> frozenset[Key]:
+        """The pending pods that neither the proofs nor the remaining trials need to consider."""
+        return inert_pods(self._simulator)
+
     def covers_failure(self, nodes: Sequence[str], mode: FailMode = FailMode.UNREACHABLE) -> bool:
         """Return whether every replacement pod is certain to be scheduled. The default mode implies the other."""
         displaced = self._displaced_pods(nodes)
@@ -143,7 +149,7 @@ class SpareNodes:
 
     def covers_deletion(self, pods: Sequence[Pod]) -> bool:
         """Return whether running pods are certain to come back after they are deleted."""
-        return self._among_many_nodes(pods, 0) is not None
+        return self._rescheduled(pods, ()) is not None
 
     def covers_replacement(self, pods: Sequence[Pod]) -> bool:
         """Return whether running pods are certain to be replaced in turn, as in a StatefulSet's rollout."""
@@ -152,8 +158,11 @@ class SpareNodes:
             shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL for pod in pods
         )
 
-    def covers_rollout(self, deployment: Deployment) -> bool:
-        """Return whether a Deployment is certain to get all pods of a new revision."""
+    def covers_rollout(self, deployment: Deployment, *, may_add_nodes: bool = True) -> bool:
+        """Return whether a Deployment is certain to get all pods of a new revision.
+
+        Without `may_add_nodes`, no pod may be left waiting, because an autoscaler would add a node for it.
+        """
         api_state = self._simulator.api_state
         replicas = replica_count(deployment) or 0
         pods = api_state.pods_of(deployment)
@@ -165,10 +174,16 @@ class SpareNodes:
         spare = feasible.count if (feasible := self._nodes_for(pod)) else 0
         if (needed_nodes := self._needed_nodes(replicas)) is not None and spare >= needed_nodes:
             return True
+        if feasible and not self._pending_priorities:
+            spare = self._crowding.slots(feasible)
+            if spare >= replicas == len(pods) and all(map(api_state.is_available, pods)):
+                return True
         # A new pod that finds no slot waits for an old one to go, unless it can preempt.
         goes_first = not is_rolling_update(deployment) or resolve_fenceposts(deployment, replicas)[1] > 0
         may_preempt = self._simulator.session.cluster.pods.classes.has_priority_below(pod.spec.priority or 0)
         needed_slots = replicas if may_preempt else 0 if goes_first else 1
+        if api_state.autoscaling.enabled and not may_add_nodes and is_rolling_update(deployment):
+            needed_slots = max(needed_slots, resolve_fenceposts(deployment, replicas)[0])
         return len(pods) == replicas and spare >= needed_slots and self._takes_their_slots(pod, pods)
 
     def _takes_their_slots(self, new_pod: AdmittedPod, pods: Sequence[Pod]) -> bool:
@@ -235,11 +250,12 @@ class SpareNodes:
         if (key := tuple(nodes)) not in self._displaced:
             pods = self._simulator.api_state.pods_on(nodes)
             moving = [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod))]
-            displaced = self._among_many_nodes(moving, len(nodes))
-            if displaced is None and not self._needs_slack:
-                displaced = self._in_free_capacity(moving, nodes)
-            self._displaced[key] = displaced
+            self._displaced[key] = self._rescheduled(moving, nodes)
         return self._displaced[key]
+
+    def _rescheduled(self, pods: Sequence[Pod], lost_nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
+        replaced = self._among_many_nodes(pods, len(lost_nodes))
+        return self._in_free_capacity(pods, lost_nodes) if replaced is None and not self._needs_slack else replaced
 
     @cached_property
     def _pending_count(self) -> int | None:
@@ -360,7 +376,7 @@ class SpareNodes:
             or api_state.immediate_volumes.open_classes
         ):
             return None
-        with simulator.fork() as fork:
+        with simulator.fork(without=self.inert_pods) as fork:
             if not all(type(controller).__name__ in _KNOWN_CONTROLLERS for controller in fork.controllers):
                 return None
             pending_pods = [tracked_pod.record for tracked_pod in fork.tasks]
@@ -376,7 +392,7 @@ class SpareNodes:
         """Let the controllers replace one pod of each kind, and evaluate the result in the unchanged cluster."""
         self._replacements |= dict.fromkeys(pod_by_kind, _Replacement())
         created_pods: dict[Hashable, AdmittedPod] = {}
-        with self._simulator.fork() as fork:
+        with self._simulator.fork(without=self.inert_pods) as fork:
             deletions = {kind: fork.api_state.evict_pod(pod) for kind, pod in pod_by_kind.items()}
             fork.sync()
             pod_creation = fork.informer.pod_creation

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from enum import StrEnum
 from typing import Final
@@ -32,6 +32,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOpti
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Scale
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -98,10 +99,15 @@ class Disruption(Struct, frozen=True):
 
     @contextmanager
     def trial(
-        self, settled: Simulator, inspect: DecisionInspector | None = None, *, measures_slack: bool = False
+        self,
+        settled: Simulator,
+        inspect: DecisionInspector | None = None,
+        *,
+        measures_slack: bool = False,
+        without: Container[Key] = (),
     ) -> Iterator[SimulationResult]:
         """Yield its result in a fork of a cluster. With `inspect`, the unscheduled pods have their reasons."""
-        with settled.fork() as fork:
+        with settled.fork(without=without) as fork:
             fork.reporting = ReportingOptions(inspect)
             if measures_slack:
                 fork.measure_slack()

@@ -314,7 +314,7 @@ def _simulate_failure(
     course = None
     if not spare_nodes.covers_failure(nodes, fail_mode):
         loss = Disruption(kind, failed_domains, fail_mode=fail_mode)
-        with loss.trial(simulator, measures_slack=measures_slack) as result:
+        with loss.trial(simulator, measures_slack=measures_slack, without=spare_nodes.inert_pods) as result:
             unscheduled_pods = pending_first(result.unscheduled)
             if measures_slack and (result.succeeds or unscheduled_pods):  # the caller may accept those pods
                 course = Course.of(result, passes=True)

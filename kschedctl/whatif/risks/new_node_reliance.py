@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from msgspec import Struct
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.node import Node
@@ -18,15 +20,26 @@ from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.simulate import SimulationResult
 
 
+class TrialScaleUp(Struct, frozen=True):
+    """The `nodes` that one trial has added, what it has assumed, and its worst `effect` if that is wrong."""
+
+    disruption: Disruption
+    nodes: list[NewNode]
+    unmodeled: tuple[str, ...]
+    effect: RiskEffect | None
+
+
 class TrialScaleUps:
     """What autoscalers do in the trials on one cluster.
 
     Attributes:
         new_nodes: The most nodes that each disruption has needed in any order of events.
+        history: The trials in which an autoscaler had a say, for another process to `add`.
     """
 
     def __init__(self) -> None:
         self.new_nodes: dict[Disruption, list[NewNode]] = {}
+        self.history: list[TrialScaleUp] = []
         self._effects_by_assumption: dict[str, set[RiskEffect]] = {}
         self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
 
@@ -38,16 +51,22 @@ class TrialScaleUps:
         of_all_trials = scale_up.unmodeled
         scale_up.unmodeled = []
         result = disruption.simulate(fork)
-        if len(scale_up.nodes) > len(self.new_nodes.get(disruption, ())):
-            self.new_nodes[disruption] = scale_up.nodes
-        effect = _effect_without_autoscaler(disruption, result) if scale_up.unmodeled else None
+        if scale_up.nodes or scale_up.unmodeled:
+            effect = _effect_without_autoscaler(disruption, result) if scale_up.unmodeled else None
+            self.add(TrialScaleUp(disruption, scale_up.nodes, tuple(scale_up.unmodeled), effect), of_all_trials)
+        return result
+
+    def add(self, scale_up: TrialScaleUp, of_all_trials: list[str]) -> None:
+        """Note a trial, and add its assumptions to those `of_all_trials`."""
+        self.history.append(scale_up)
+        if len(scale_up.nodes) > len(self.new_nodes.get(scale_up.disruption, ())):
+            self.new_nodes[scale_up.disruption] = scale_up.nodes
         for assumption in scale_up.unmodeled:
             if assumption not in of_all_trials:
                 of_all_trials.append(assumption)
                 self._effects_by_assumption[assumption] = set()
-            if effect and assumption in self._effects_by_assumption:
-                self._effects_by_assumption[assumption].add(effect)
-        return result
+            if scale_up.effect and assumption in self._effects_by_assumption:
+                self._effects_by_assumption[assumption].add(scale_up.effect)
 
     def harmless_assumptions(self, fail_on: RiskEffect) -> list[str]:
         """Return the assumptions that only these trials make, and that hide no effect as bad as `fail_on`."""

@@ -17,7 +17,9 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, has_rollouts
 from kschedctl.whatif.risks.effects import DisruptionKind
@@ -157,9 +159,10 @@ class RestartCheck:
 
     def roll_out_all(self, simulator: Simulator, order: EventOrder) -> None:
         """Let the Deployments move as they will over time. A rollout that does not finish is undone."""
+        inert = inert_pods(simulator)
         for key in order.shuffled((key for key in self.workloads if key.kind == "Deployment"), str):
-            if simulator.api_state.descendant_pods(key):
-                with simulator.fork() as fork:
+            if not inert.issuperset(map(pod_key, simulator.api_state.descendant_pods(key))):
+                with simulator.fork(without=inert) as fork:
                     if not Disruption(DisruptionKind.ROLLOUT, workload=key).simulate(fork).affected_workloads:
                         fork.keep()
 
@@ -221,7 +224,7 @@ class RestartCheck:
             api_state.autoscaling = replace(api_state.autoscaling, enabled=fork.session.has_autoscaler)
             _resume_workloads(api_state)
             pods = {key: api_state.descendant_pods(key) for key in workloads}
-            yield RiskSearch(fork, pods, _filter_messages, {}, FailMode.GONE, orders=1)
+            yield RiskSearch(fork, pods, _filter_messages, {}, FailMode.GONE, orders=1, counts_new_nodes=False)
 
 
 def _resume_workloads(api_state: ApiState) -> None:

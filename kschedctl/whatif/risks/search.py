@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from functools import cached_property, partial
 from math import inf
 from typing import Final, Generic, TypeVar
@@ -38,7 +38,7 @@ from kschedctl.whatif.risks.disruption import (
     rollout_requests,
 )
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
-from kschedctl.whatif.risks.new_node_reliance import TrialScaleUps
+from kschedctl.whatif.risks.new_node_reliance import TrialScaleUp, TrialScaleUps
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
@@ -60,7 +60,7 @@ _CYCLES_FOR_REPEATS: Final = 3000
 
 
 class _NeedsMainProcessError(Exception):
-    """A trial would change what later ones see: the known diagnoses, the objections, or the budget for repeats."""
+    """A trial would change what later ones see: the known diagnoses or the objections."""
 
 
 class RiskImpact(Struct, Generic[T], frozen=True):
@@ -81,6 +81,19 @@ class RiskImpact(Struct, Generic[T], frozen=True):
     running: int
     obstacle: T | None = None
     likelihood: Likelihood = "certain"
+
+
+class _HelperResult(Struct, Generic[T], frozen=True):
+    """What the trials of one disruption have found in another process."""
+
+    impacts: list[RiskImpact[T]]
+    scale_ups: list[TrialScaleUp]
+    repeated_cycles: int
+    could_repeat: bool
+
+    def holds_if(self, *, can_repeat: bool) -> bool:
+        """Return whether the main process, which alone knows the budget, would have tried the same orders."""
+        return self.could_repeat if can_repeat else not self.repeated_cycles
 
 
 def affected_workloads(result: SimulationResult) -> list[WorkloadKey]:
@@ -121,6 +134,7 @@ class RiskSearch(Generic[T]):
         fail_mode: How nodes fail.
         orders: How many orders of events a tight trial gets. None chooses by the size of the cluster.
         suspects: If set, a node or zone without a pod of the workloads is tried only if it is among these.
+        counts_new_nodes: Whether `scale_ups` must also have the trials that would pass without an autoscaler.
     """
 
     def __init__(
@@ -132,7 +146,10 @@ class RiskSearch(Generic[T]):
         fail_mode: FailMode,
         orders: int | None,
         suspects: Container[str] | None = None,
+        *,
+        counts_new_nodes: bool = True,
     ) -> None:
+        self._counts_new_nodes = counts_new_nodes
         self._suspects = suspects
         self._is_helper = False
         self._proven_rollouts: set[WorkloadKey] = set()
@@ -176,21 +193,43 @@ class RiskSearch(Generic[T]):
         """Run some trials. Other processes settle those that need no diagnosis, so their number changes no result."""
         session = self._simulator.session
         own_process = os.getpid()
+        last_index: int | None = None
 
-        def run_elsewhere(item: _Item) -> list[RiskImpact[T]] | None:
+        def run_elsewhere(index: int) -> _HelperResult[T] | None:
+            nonlocal last_index
             if os.getpid() == own_process:
                 return None
-            self._is_helper = True
-            with suppress(_NeedsMainProcessError):
-                return run(item)
-            return None
+            stride = 1 if last_index is None else index - last_index
+            last_index = index
+            return self._run_as_helper(partial(run, items[index]), stride)
 
-        # Autoscalers note their assumptions during the trials.
-        jobs = session.scheduler.options.jobs if session.is_self_contained and not session.has_autoscaler else 1
-        with closing(forked_map(run_elsewhere, items, jobs)) as results:
-            for done_count, (item, impacts) in enumerate(zip(items, results, strict=True)):
+        jobs = session.scheduler.options.jobs if session.is_self_contained else 1
+        with closing(forked_map(run_elsewhere, range(len(items)), jobs)) as results:
+            for done_count, (item, result) in enumerate(zip(items, results, strict=True)):
                 observer.progress(title, done_count, len(items))
-                yield from run(item) if impacts is None else impacts
+                if result is None or not result.holds_if(can_repeat=self._can_repeat):
+                    yield from run(item)
+                    continue
+                self._spare_cycles -= result.repeated_cycles
+                for scale_up in result.scale_ups:
+                    self.scale_ups.add(scale_up, self._simulator.api_state.scale_up.unmodeled)
+                yield from result.impacts
+
+    def _run_as_helper(self, run: Callable[[], list[RiskImpact[T]]], stride: int) -> _HelperResult[T] | None:
+        """A helper gets every `stride`th item, and guesses that the others use as much of the budget for repeats."""
+        self._is_helper = True
+        self.scale_ups.history.clear()
+        could_repeat = self._can_repeat
+        budget = self._spare_cycles
+        result = None
+        with suppress(_NeedsMainProcessError):
+            result = _HelperResult(run(), self.scale_ups.history, budget - self._spare_cycles, could_repeat)
+        self._spare_cycles = budget - stride * (budget - self._spare_cycles)
+        return result
+
+    @property
+    def _can_repeat(self) -> bool:
+        return self._orders != 1 and bool(self._orders or self._spare_cycles > 0)
 
     def _require_main_process(self) -> None:
         if self._is_helper:
@@ -265,7 +304,7 @@ class RiskSearch(Generic[T]):
         nodes: dict[WorkloadKey, set[str] | None] = {}
         is_small = len(self._simulator.api_state.nodes) <= _MAX_NODES_FOR_ALL_LOSSES
         for key in filter(self.is_idle, self.running):
-            with self._simulator.fork() as fork:
+            with self._fork() as fork:
                 meter = fork.measure_slack()
                 result = self._simulate(Disruption(DisruptionKind.ROLLOUT, workload=key), fork)
                 if key not in affected_workloads(result):
@@ -278,8 +317,10 @@ class RiskSearch(Generic[T]):
         keys = [key for key, own in self._nodes_of_next_runs.items() if own is None or not own.isdisjoint(nodes)]
         if not keys:
             return []
+        if self._simulator.api_state.autoscaling.enabled:  # the runs note their assumptions in the fork of the loss
+            self._require_main_process()
         impacts = []
-        with self._simulator.fork() as after_loss:
+        with self._fork() as after_loss:
             self._simulate(loss, after_loss)
             for key in keys:
                 disruption = replace(loss, workload=key)
@@ -324,7 +365,7 @@ class RiskSearch(Generic[T]):
         if (
             isinstance(workload, Deployment)
             and key not in self._refusals
-            and self._spare_nodes.covers_rollout(workload)
+            and self._spare_nodes.covers_rollout(workload, may_add_nodes=not self._counts_new_nodes)
         ):
             self._proven_rollouts.add(key)
             return []
@@ -338,15 +379,15 @@ class RiskSearch(Generic[T]):
             return self._repeated_trial(rollout)
         # Each of its pods has its own node, so only a quota can make the size of the batches matter.
         if not self._simulator.session.quotas.quotas_in(key.namespace):
-            with self._simulator.fork() as fork:
+            with self._fork() as fork:
                 if not affected_workloads(self._simulate(replace(rollout, is_hurried=True), fork)):
                     return []
         return self._trial(rollout)
 
     def _repeated_trial(self, disruption: Disruption) -> list[RiskImpact[T]]:
         """Run a trial, and if it is tight, repeat it in other orders of events."""
-        with self._simulator.fork() as fork:
-            if can_repeat := self._orders != 1 and bool(self._orders or self._spare_cycles > 0):
+        with self._fork() as fork:
+            if can_repeat := self._can_repeat:
                 fork.measure_slack().skips_hopeless_pods = True
             earlier_reads = fork.api_state.order.read_count
             result = self._simulate(disruption, fork)
@@ -354,7 +395,6 @@ class RiskSearch(Generic[T]):
             is_small = self._orders or len(result.tasks) <= _MAX_REPEATED_PODS
             if not (can_repeat and is_small and may_differ_in_other_orders(result, earlier_reads)):
                 return runs[0]
-        self._require_main_process()
         for seed in range(1, self._orders or _ORDERS):
             self._spare_cycles -= len(result.tasks)
             runs.append(self._trial(disruption, seed))
@@ -368,9 +408,12 @@ class RiskSearch(Generic[T]):
         return len(outcomes) == 1 and disruption in self.scale_ups.new_nodes
 
     def _trial(self, disruption: Disruption, seed: int = 0) -> list[RiskImpact[T]]:
-        with self._simulator.fork() as fork:
+        with self._simulator.fork() if disruption.kind is DisruptionKind.NOW else self._fork() as fork:
             fork.api_state.order = EventOrder(seed)
             return self._impacts_of(disruption, self._simulate(disruption, fork))
+
+    def _fork(self) -> AbstractContextManager[Simulator]:
+        return self._simulator.fork(without=self._spare_nodes.inert_pods)
 
     def _simulate(self, disruption: Disruption, fork: Simulator) -> SimulationResult:
         if self._refusals:

@@ -2,12 +2,15 @@
 
 import random
 from collections import Counter
+from itertools import product
 
+import numpy as np
 import pytest
 
 from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.whatif.disruption.crowding import _fillable_nodes
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
@@ -91,6 +94,17 @@ def test_proven_trials_pass_in_the_simulation(sample_size):
     assert min(outcomes[True], outcomes[False]) > 30
 
 
+def test_no_placement_fills_more_nodes_than_the_bound():
+    rng = np.random.default_rng(1)
+    placements = np.eye(4)[list(product(range(4), repeat=4))]  # (placement, pod, node)
+    for _ in range(500):
+        own = rng.integers(0, 3, 3).astype(float)
+        others = rng.integers(0, 6, (4, 3)).astype(float)
+        spare = rng.integers(0, 14, (4, 3))
+        is_full = ((placements.transpose(0, 2, 1) @ others > spare) & (own > 0)).any(axis=2)
+        assert is_full.sum(axis=1).max() <= _fillable_nodes(own + spare, own, others)
+
+
 def small(count, cpu):
     return app("small", *["n0"] * count, cpu=cpu)
 
@@ -110,7 +124,13 @@ REPELLING = app("small", "n0", cpu=1, pod=m.one_per_node("large"))
 CASES = {
     "small pods fill one node": (2, [*LARGE, *small(3, 300)], True),
     "small pods could fill both": (2, [*LARGE, *small(4, 300)], False),
-    "a pending pod could take the other": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=9000)], False),
+    "a pending pod could take the other": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=3000)], False),
+    "no node could take the pending pod": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=9000)], True),
+    "a small pod repels only its own kind": (
+        1,
+        [*LARGE, *app("small", "n0", cpu=1, pod=m.one_per_node("small"))],
+        True,
+    ),
     "a small pod could repel the large one": (1, [*LARGE, *REPELLING], False),
     "volumes within the attach limit": (1, stores(25), True),
     "volumes beyond it": (1, stores(1), False),

@@ -26,7 +26,8 @@ def term(kind, key):
 
 
 def huge(**fields):
-    return app("huge", "", cpu=9000, pod=fields)
+    """Return a pending pod that is not inert, because it selects its node by name."""
+    return app("huge", "", cpu=9000, pod={"nodeSelector": {m.HOSTNAME: "n1"}, **fields})
 
 
 def proven(node_count, objects, config=None):
@@ -54,6 +55,7 @@ CASES = {
     "enough nodes": (7, WEB, ALL),
     "second replica": (7, app("web", "n0", "n0"), "deletion rollout"),
     "pending pod": (7, [*WEB, *huge()], "deletion rollout"),
+    "inert pod": (7, [*WEB, *app("huge", "", cpu=9000, pod={"priority": 5})], ALL),
     "pending preemptor": (16, [*WEB, *huge(priority=5)], ""),
     "pending pod repels from a zone": (16, [*WEB, *huge(**term("podAntiAffinity", m.ZONE))], ""),
     "smallest zone has six nodes": (13, web_with(**m.zone_spread("web")), "deletion rollout"),

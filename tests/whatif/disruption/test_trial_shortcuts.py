@@ -1,0 +1,192 @@
+"""Inert pods, remembered templates, proofs of restarts and other processes change no result of a trial."""
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.simulation.controllers import cluster_autoscaler
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.whatif.disruption.inert_pods import inert_pods
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.risks import search
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from tests.support import cluster_autoscaler as ca
+from tests.support import karpenter
+from tests.support import manifests as m
+from tests.support.builders import session
+from tests.support.cases import labeled, parsed
+from tests.support.check_clusters import app, running
+
+ZONES = {"n0": "a", "n1": "b", "n2": "c", "n3": "a", "n4": "b"}
+SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 12))]
+TOLERATES = {"tolerations": [{"operator": "Exists"}]}
+PENDING = {
+    "too-large": (9000, {}),
+    "mistyped": (100, {"nodeSelector": {"pool": "genral"}}),
+    "no-toleration": (100, {"nodeSelector": {"pool": "batch"}}),
+    "waits-for-capacity": (3900, {}),
+}
+
+
+def settled(objects):
+    loaded = session(parsed(*objects), score_single=False)
+    loaded = loaded.with_autoscaling(replace(loaded.autoscaling, enabled=True))
+    return simulate(loaded, loaded.scheduler.options, SimulationSpec()).simulator
+
+
+def by_zone(kind, name):
+    term = {"labelSelector": m.selector(name), "topologyKey": m.ZONE, "namespaces": [m.NAMESPACE, "kube-system"]}
+    return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
+
+
+def random_cluster(seed):
+    rng = random.Random(seed)
+    objects = [
+        m.storage_class(),
+        ca.status(ca.group(ca.asg("main"), 5, rng.choice([5, 6, 9])), ca.group(ca.asg("batch"))),
+    ]
+    objects += [labeled(m.node(name, zone), {ca.EKS_POOL: "main"}) for name, zone in ZONES.items()]
+    objects.append(labeled(m.node("dedicated", tainted=True), {ca.EKS_POOL: "batch"}))
+    agent = m.workload(
+        "DaemonSet", "agent", m.pod_spec(300, **TOLERATES), rng.choice([m.NAMESPACE, *["kube-system"] * 3])
+    )
+    objects += running(agent, *ZONES, "dedicated")
+    free = dict.fromkeys(ZONES, 3700)
+    for name in (f"app{index}" for index in range(6)):
+        cpu = rng.choice([200, 500, 1300, 2100])
+        hosts = []
+        for host in rng.choices(list(ZONES), k=rng.randint(2, 6)):
+            if free[host] >= cpu:
+                free[host] -= cpu
+                hosts.append(host)
+        rules = [{}, {}, TOLERATES, m.one_per_node(name), m.zone_spread(name), m.zone_spread(name, minDomains=3)]
+        rare = [by_zone("podAntiAffinity", other) for other in (name, "app0", "agent")]
+        rare += [by_zone("podAffinity", "app0"), m.zone_spread("agent"), m.zone_spread(name, topologyKey=m.HOSTNAME)]
+        spec = m.pod_spec(cpu, **rng.choice(rules * 3 + rare))
+        is_store = rng.random() < 0.25
+        workload = (
+            m.stateful_set(name, len(hosts), spec, zonal=True) if is_store else m.deployment(name, len(hosts), spec)
+        )
+        objects += running(workload, *hosts, zones=ZONES)
+    for name, (cpu, fields) in list(PENDING.items())[: rng.choice([3, 3, 4])]:
+        objects += app(name, "", cpu=cpu, pod=fields)
+    return objects
+
+
+def outcomes(simulator, without=()):
+    """Return where the pods go, and why others get no node, in some disruptions and orders."""
+    results = []
+    disruptions = [(DisruptionKind.ZONE_LOSS, "a"), (DisruptionKind.NODE_LOSS, "n2"), (DisruptionKind.DRAIN, "n1")]
+    for seed, (kind, target) in enumerate([*disruptions, *reversed(disruptions)]):
+        simulator.api_state.order = EventOrder(seed)
+        with Disruption(kind, (target,)).trial(simulator, without=without) as result:
+            pods = {pod.name: (pod.node, pod.no_scale_up_reasons) for pod in result.pods_in_verdict}
+            results.append((pods, result.api_state.scale_up.nodes))
+    return results
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_trials_are_the_same_without_inert_pods(seed):
+    simulator = settled(random_cluster(seed))
+    inert = inert_pods(simulator)
+    assert inert == {(m.NAMESPACE, f"{name}-5d4f-0") for name in list(PENDING)[:3]}
+    assert outcomes(simulator, inert) == outcomes(simulator)
+
+
+@pytest.mark.parametrize(
+    ("cpu", "selector", "is_inert"),
+    [(9000, {}, True), (100, {NODE_POOL: "genral"}, True), (3000, {}, False), (100, {NODE_POOL: "empty"}, False)],
+)
+def test_pod_that_a_node_pool_could_take_below_its_limit_is_not_inert(cpu, selector, is_inert):
+    pools = [karpenter.pool(name=name, limits={"cpu": "0"}) for name in ("general", "empty")]
+    pending = app("web", "", cpu=cpu, pod={"nodeSelector": selector})
+    simulator = settled(karpenter.cluster(*pools, karpenter.node_class(), *pending))
+    assert [pod.placed for pod in simulator.tasks] == [False]
+    assert bool(inert_pods(simulator)) == is_inert
+
+
+def test_pod_of_a_workload_that_trials_restart_is_not_inert():
+    assert not inert_pods(settled([m.node("n0"), *app("web", "n0", "", pod={"nodeSelector": {"pool": "retired"}})]))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_remembered_templates_give_the_same_nodes_and_reasons(seed, monkeypatch):
+    simulator = settled(random_cluster(seed))
+    remembered = outcomes(simulator)
+    monkeypatch.setattr(cluster_autoscaler, "_template_memory", lambda *_: None)
+    assert outcomes(simulator) == remembered
+
+
+def test_templates_are_tried_again_after_a_daemon_set_changes():
+    node = labeled(m.node("n0"), {ca.EKS_POOL: "main"})
+    agent = running(m.workload("DaemonSet", "agent", m.pod_spec(300)), "n0")
+    simulator = settled([node, ca.status(ca.group(ca.asg("main"))), *agent, *app("web", "", cpu=3900)])
+    assert not simulator.api_state.scale_up.nodes
+    (smaller,) = parsed(m.workload("DaemonSet", "agent", m.pod_spec(50)))
+    with simulator.fork() as fork:
+        fork.api_state.put(smaller)
+        fork.settle()
+        assert len(fork.api_state.scale_up.nodes) == 1
+
+
+def proven_restarts(simulator):
+    proofs = SpareNodes(simulator, needs_slack=False)
+    for key, pods in search.pods_by_workload(simulator.api_state).items():
+        workload = simulator.api_state.ownership.workload(key)
+        if not all(pod.spec.node_name for pod in pods):
+            continue
+        if proofs.covers_deletion(pods):
+            yield Disruption(DisruptionKind.POD_DELETION, workload=key)
+        is_deployment = isinstance(workload, Deployment)
+        if proofs.covers_rollout(workload, may_add_nodes=False) if is_deployment else proofs.covers_replacement(pods):
+            yield Disruption(DisruptionKind.ROLLOUT, workload=key)
+
+
+@pytest.mark.slow
+def test_proven_restarts_pass_without_new_nodes():
+    count = 0
+    for seed in range(30):
+        simulator = settled(random_cluster(seed))
+        for restart in list(proven_restarts(simulator)):
+            count += 1
+            simulator.api_state.order = EventOrder(count % 4)
+            with restart.trial(simulator) as result:
+                assert (result.affected_workloads, result.api_state.scale_up.nodes) == ([], []), (seed, restart)
+    assert count > 30
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "budget"), [(2, 20), (3, 40), (4, 3000)])
+def test_other_processes_find_the_same_risks_and_scale_ups(seed, budget, monkeypatch):
+    monkeypatch.setattr(search, "_CYCLES_FOR_REPEATS", budget)
+    results = []
+    for jobs in (1, 2):
+        simulator = settled(random_cluster(seed))
+        scheduler = simulator.session.scheduler
+        scheduler.options = replace(scheduler.options, jobs=jobs)
+        workloads = search.pods_by_workload(simulator.api_state)
+        risks = search.RiskSearch(
+            simulator, workloads, lambda *call: dict.fromkeys(call[2], ""), {}, FailMode.GONE, None
+        )
+        impacts = [list(risks.impacts(kind)) for kind in (DisruptionKind.ROLLOUT, DisruptionKind.NODE_LOSS)]
+        results.append((impacts, risks.scale_ups.history, simulator.api_state.scale_up.unmodeled))
+    assert results[0] == results[1]
+
+
+@pytest.mark.parametrize("seed", SEEDS[:6])
+def test_rejections_by_group_of_nodes_equal_those_of_each_node(seed):
+    with Disruption(DisruptionKind.ZONE_LOSS, ("a",)).trial(settled(random_cluster(seed))) as result:
+        for pod in (pod for pod in result.tasks if pod.pending):
+            decision = with_every_failure(result.session.scheduler.decide(pod.record, result.session.cluster))
+            states = decision.pre_filter_phase.states
+            for rows in decision.filters.equal_rows(decision.examined, states):
+                assert len({decision.row_details(row) for row in rows.tolist()}) == 1
+            for rows in decision.filters.equal_rows(decision.examined, states, ignores_amounts=True):
+                assert len({decision.row_failures(row) for row in rows.tolist()}) == 1
