@@ -97,6 +97,10 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         UsageError: The selector is invalid, or no workload matches.
         InputError: The input has no Nodes.
     """
+    return _check(cluster, question, list(DisruptionKind), observer)
+
+
+def _check(cluster: Cluster, question: CheckQuestion, kinds: Sequence[DisruptionKind], observer: Observer) -> Check:
     cluster.require_nodes()
     cluster = cluster.with_autoscaling() if cluster.session.has_autoscaler else cluster
     selector = Selector(parse_selector(question.selector) if question.selector else ())
@@ -125,7 +129,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
     header = prepared.checked(prepared.settled(settled))  # before the trials add their own assumptions
-    rows = _ranked_risks(risks, shortfalls, stuck, question, observer)
+    rows = _ranked_risks(risks, kinds, shortfalls, stuck, question, observer)
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     report = _check_report(header, risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
@@ -143,9 +147,9 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     from kschedctl.operations.apply_changes import with_changes_applied  # a healthy cluster needs neither
     from kschedctl.operations.check_fixes import with_fixes
 
-    def check_with(changes: Sequence[Change]) -> Check:
+    def check_with(changes: Sequence[Change], tried: Sequence[DisruptionKind]) -> Check:
         changed = with_changes_applied(risks.cluster, changes)
-        return check(changed.with_options(replace(changed.options, fixes=False)), question)
+        return _check(changed.with_options(replace(changed.options, fixes=False)), question, tried, SILENT)
 
     observer.progress("Searching for fixes", 0, None)
     with fix_errors():
@@ -177,13 +181,14 @@ def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Se
 
 def _ranked_risks(
     risks: ClusterRisks,
+    kinds: Sequence[DisruptionKind],
     shortfalls: Sequence[Explanation],
     stuck: StuckWorkloads,
     question: CheckQuestion,
     observer: Observer,
 ) -> list[_RiskRow]:
-    """Simulate all disruptions, and return the risks with their root causes, the worst first."""
-    found_risks = list(risks.find(DisruptionKind, observer))
+    """Simulate the disruptions, and return the risks with their root causes, the worst first."""
+    found_risks = list(risks.find(kinds, observer))
     found_risks += _shortfall_risks(shortfalls, found_risks, stuck)
     rows = ((_risk_report(risk, risks, question, observer), risk) for risk in _traced(found_risks, risks))
     return sorted(rows, key=_rank)

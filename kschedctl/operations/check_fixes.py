@@ -25,15 +25,15 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_SMALL_CLUSTER_PODS: Final = 3000
 _FIXED_GROUPS: Final = 8
 _FIXED_GROUPS_IF_LARGE: Final = 3
 
-CheckWith = Callable[[Sequence[Change]], Check]
-"""Runs the check again with some changes, and searches for no fixes."""
+CheckWith = Callable[[Sequence[Change], Sequence[DisruptionKind]], Check]
+"""Runs the check again with some changes and some kinds of disruption, and searches for no fixes."""
 
 
 def with_fixes(
@@ -77,7 +77,7 @@ def _advice_results(report: Check, group: int, risks: ClusterRisks, check_with: 
         return not risk.expected and (is_newly_stuck or (risk.workload, risk.event) in events)
 
     def ask_with(changes: Sequence[Change]) -> Answer:
-        return _answer_of(filter(counts, check_with(changes).risks))
+        return _answer_of(filter(counts, check_with(changes, list(DisruptionKind)).risks))
 
     return AdviceTrials(risks.cluster, ManifestSet(), ask_with).run(_answer_of(own_risks))
 
@@ -100,9 +100,12 @@ def _with_revised_advice(report: Check, results: AdviceResults) -> Check:
 
 def _combined_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]], check_with: CheckWith) -> Fix | None:
     """Combine the first fixes of the failing groups, and verify them by running the whole check again."""
+    # The worst that a drain can do is to block maintenance.
+    counts_drains = RiskEffect.BLOCKS_MAINTENANCE.rank <= report.fail_on.rank
+    kinds = [kind for kind in DisruptionKind if counts_drains or kind is not DisruptionKind.DRAIN]
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
-        after = check_with(changes)
+        after = check_with(changes, kinds)
         has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
         return FixOutcome(is_blocked=after.verdict == "no", depends_on_order=has_race)
 

@@ -86,9 +86,11 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
             return FixOutcome([_NEW_PODS])
         suspects = _suspect_targets(risks, group)
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
+        is_unchanged = result is first and len(kinds) == 1
+        known = risks.found_so_far(kind, keys) if is_unchanged else []
         failing = dict.fromkeys(
             impact.disruption
-            for risk in changed.find(kinds)
+            for risk in known or changed.find(kinds)
             for impact in risk.impacts
             if impact.obstacle and not risk.is_expected and (risk.kind is kind or has_cause(risk))
         )

@@ -139,6 +139,7 @@ class ClusterRisks:
         self._suspects = suspects
         self._fail_on = fail_on
         self._leaves_pods_pending = False
+        self._found: list[FoundRisk] = []
         self._assumes_mode_for = assumes_mode_for
         self.cluster = cluster
         self.settled = settled
@@ -261,7 +262,13 @@ class ClusterRisks:
                 risk = _with_group(risk, earlier.get(key, ()))
                 earlier.setdefault(risk.workload, []).append(risk)
                 self._leaves_pods_pending |= bool(blocked.reasons) and not risk.is_expected
+                self._found.append(risk)
                 yield risk
+
+    def found_so_far(self, kind: DisruptionKind, keys: Container[WorkloadKey]) -> list[FoundRisk]:
+        """Return what `find` has yielded for some workloads, or nothing if a review might not reproduce it."""
+        found = () if self._diagnoser.refusals else self._found
+        return [risk for risk in found if risk.kind is kind and risk.workload in keys]
 
     def _is_expected(self, impact: RiskImpact[BlockedWorkload]) -> bool:
         if (
