@@ -60,29 +60,6 @@ class ProductionCluster:
             yield from (self._pod(owner, node, _DAEMON_CPU, _DAEMON_MEMORY) for node in self._nodes)
         yield from self._deployments()
 
-    def ordinary_items(self) -> Iterator[Item]:
-        """Add what does not follow the load: single replicas, pods without requests, stores and placeholders."""
-        yield from self.items()
-        yield self._item(templates.placeholder_class, Traits(), {})
-        yield from self._small_deployment("spare", Traits(is_placeholder=True), self._node_count // 3, 500)
-        for index in range(2 * self._node_count):
-            yield from self._small_deployment(f"tool-{index}", Traits(), 1, self._rng.choice((0, 50, 100)))
-        for index in range(1 + self._node_count // 15):
-            values = self._workload(f"store-{index}", "data", 250, 512) | {"replicas": 3}
-            yield (store := self._item(templates.stateful_set, Traits(is_store=True), values))
-            for ordinal, node in enumerate(sorted(self._rng.sample(self._nodes, MIN_NODES))[-3:]):
-                pod = self._pod(store, node, 250, 512)
-                pod.values["name"] = f"store-{index}-{ordinal}"
-                yield pod
-
-    def _small_deployment(self, name: str, traits: Traits, replicas: int, size: int) -> Iterator[Item]:
-        """`size` is each pod's request, in millicores and in MiB."""
-        values = self._workload(name, "tools", size, size) | {"replicas": replicas, "hash": self._suffix(10)}
-        yield (deployment := self._item(templates.deployment, traits, values))
-        yield (replica_set := self._owned(templates.replica_set, deployment, values["hash"]))
-        for _ in range(replicas):
-            yield self._pod(replica_set, max(self._rng.choices(self._nodes, k=8)), size, size)
-
     def _node(self, index: int) -> Item:
         instance_type, cpu, memory = self._rng.choice(_INSTANCE_TYPES)
         name = f"ip-10-{index >> 8}-{index & 255}-{self._rng.randrange(4, 255)}.us-east-2.compute.internal"

@@ -13,8 +13,6 @@ from tests.benchmarks.production.templates import Data, Style, format_string
 
 LOST_ZONE = ZONES[0]
 
-ORDINARY_CLUSTER = "ordinary.json"
-
 
 def input_file(folder: Path, name: str, nodes: int, seed: int) -> Path:
     """Return the path of one of `FILES`, and write it unless it exists."""
@@ -24,7 +22,7 @@ def input_file(folder: Path, name: str, nodes: int, seed: int) -> Path:
         partial = path.with_name(f"{name}.partial")
         with partial.open("w") as file:
             cluster = ProductionCluster(nodes, seed)
-            file.writelines(FILES[name](cluster.ordinary_items() if name == ORDINARY_CLUSTER else cluster.items()))
+            file.writelines(FILES[name](cluster.items()))
         partial.replace(path)
     return path
 
@@ -104,7 +102,6 @@ def _scenario(expectations: Data) -> Iterator[str]:
 FILES: dict[str, Callable[[Iterable[Item]], Iterable[str]]] = {
     "cluster.yaml": lambda items: _list(items, "yaml"),
     "cluster.json": lambda items: _list(items, "json"),
-    ORDINARY_CLUSTER: lambda items: _list(items, "json"),
     "release.yaml": lambda items: _list(_release(items), "yaml"),
     "two-zones.json": lambda items: _list(_two_zones(items), "compact"),
     "displaced.json": lambda items: _list(_displaced(items), "compact"),

@@ -36,8 +36,6 @@ class Traits(NamedTuple):
     spread: bool = False
     anti_affinity: bool = False
     is_daemon_set: bool = False
-    is_store: bool = False
-    is_placeholder: bool = False
 
 
 Template = Callable[[Traits], Data]
@@ -79,14 +77,6 @@ def deployment(traits: Traits) -> Data:
     return _object("apps/v1", "Deployment", _workload_spec(traits, _APP))
 
 
-def stateful_set(traits: Traits) -> Data:
-    return _object("apps/v1", "StatefulSet", _workload_spec(traits, _APP))
-
-
-def placeholder_class(_: Traits) -> Data:
-    return {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "spare"}, "value": -1}
-
-
 def manifest(traits: Traits) -> Data:
     return deployment(traits) | {"metadata": {"name": "__name__", "namespace": "__namespace__"}}
 
@@ -108,7 +98,7 @@ def disruption_budget(_: Traits) -> Data:
 
 
 def pending_pod(traits: Traits) -> Data:
-    spec = _pod_spec(traits) | {"priority": -1 if traits.is_placeholder else 0, "schedulerName": "default-scheduler"}
+    spec = _pod_spec(traits) | {"priority": 0, "schedulerName": "default-scheduler"}
     spec["containers"][0]["volumeMounts"] = _MOUNTS
     toleration = {"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}
     spec["tolerations"] = [toleration | {"key": f"node.kubernetes.io/{key}"} for key in ("not-ready", "unreachable")]
@@ -116,9 +106,6 @@ def pending_pod(traits: Traits) -> Data:
     root_ca = {"configMap": {"items": [{"key": "ca.crt", "path": "ca.crt"}], "name": "kube-root-ca.crt"}}
     spec["volumes"] = [{"name": _TOKEN, "projected": {"sources": [token, root_ca]}}]
     labels, owner = (_APP, "DaemonSet") if traits.is_daemon_set else (_REVISION, "ReplicaSet")
-    if traits.is_store:
-        labels = _APP
-        owner = "StatefulSet"
     return _object("v1", "Pod", spec, labels=labels, ownerReferences=_owned_by(owner))
 
 
@@ -201,12 +188,6 @@ def _pod_spec(traits: Traits) -> Data:
         container[probe] = {"httpGet": request, "periodSeconds": 10, "timeoutSeconds": 1}
     spec: Data = {"containers": [container]}
     peers = {"labelSelector": {"matchLabels": _APP}}
-    if traits.is_placeholder:
-        container["image"] = "registry.k8s.io/pause:3.10"
-        spec["priorityClassName"] = "spare"
-    if traits.is_store:
-        terms = [peers | {"topologyKey": HOSTNAME}]
-        spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
     if traits.spread:
         constraint = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
         spec["topologySpreadConstraints"] = [peers | constraint]

@@ -1,0 +1,1 @@
+"""Everyday questions on the cluster of a company: `python -m tests.benchmarks.company --help`."""
