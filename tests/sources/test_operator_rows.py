@@ -152,8 +152,11 @@ def test_oversized_update_is_set_back_to_its_running_pods(name):
 
 def test_several_amounts_of_a_resource_are_set_back_together():
     release = rabbit(replicas=2, image="app:1", resources={"requests": {"cpu": "99", "memory": "40Gi"}})
+    pods = running("apps/StatefulSet/x-server", "x-server-0 x-server-1", "rabbitmq")
+    for member in pods:
+        member["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1", "memory": "4Gi"}}
 
-    first, *_ = gate([*nodes("13Gi"), *OPERATORS["rabbitmq"][1]], [release]).report["fixes"]
+    first, *_ = gate([*nodes("13Gi"), *pods], [release]).report["fixes"]
 
     paths = {operation["path"] for change in first["changes"] for operation in change["patch"]}
     assert paths == {"/spec/resources/requests/cpu", "/spec/resources/requests/memory"}
