@@ -37,6 +37,7 @@ from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patc
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.objects.template_digest import RESTARTED
+from kschedctl.simulation.operator_updates import earlier_pods
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
@@ -73,6 +74,7 @@ def _first_culprit(
                 return False
             own_pods = [pod for pod in result.tasks if pod.workload == key]
             has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
+            has_pods = has_pods or key in earlier_pods(result.api_state, result.spec.manifests)
             return bool(has_pods) and key not in trial.blocked and not any(pod.victims for pod in own_pods)
         return False
 
