@@ -9,9 +9,9 @@ import pytest
 from kschedctl import KschedError
 from kschedctl.sources.custom_workloads import load_pod_templates
 from kschedctl.whatif.manifests import load_manifests
-from tests.sources.test_operators import STORAGE, custom, damaged, totals
 from tests.support import cli
 from tests.support.builders import HOST, ZONE, node, pod
+from tests.support.custom_resources import STORAGE, custom, damaged, totals
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_tmp_path")]
 DISK = {"type": "persistent-claim", "size": "1Gi"}

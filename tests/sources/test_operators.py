@@ -9,32 +9,15 @@ from kschedctl import KschedError
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import cli
 from tests.support.builders import ZONE, node, pod
+from tests.support.custom_resources import CPU, MAIN, STORAGE, custom, damaged, totals
 from tests.support.own_formats import catalogue, caveats, scenario
 
-STORAGE = {
-    "apiVersion": "storage.k8s.io/v1",
-    "kind": "StorageClass",
-    "metadata": {"name": "disk", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-    "provisioner": "disk.example.com",
-    "volumeBindingMode": "WaitForFirstConsumer",
-}
 NODES = [node("a", "a", cpu="32", memory="128Gi"), node("b", "b", cpu="32", memory="128Gi"), pod("dns", "a")]
 CLUSTER = [*NODES, STORAGE]
 SIMULATE = "simulate -c cluster.json -f release.json"
-CPU = {"requests": {"cpu": "1"}}
-MAIN = {"name": "main", "image": "app", "resources": CPU}
 TEMPLATE = {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [MAIN]}}
 MOUNTING = {"spec": {"containers": [MAIN | {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}]}}
 CLAIM = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
-
-
-def custom(group, kind, annotations=None, **spec):
-    return {
-        "apiVersion": f"{group}/v1",
-        "kind": kind,
-        "metadata": {"name": "x", "annotations": annotations},
-        "spec": spec,
-    }
 
 
 def ray(**group):
@@ -139,15 +122,6 @@ SIZES = WITH_CLAIMS | {
 """A resource, its scheduled pods, and their requests in millicores and MiB."""
 
 
-def totals(report):
-    requested = {load["resource"]: load["after"]["requested"] for load in report["load"]}
-    return (
-        sum(workload["placed"] for workload in report["workloads"]),
-        requested["cpu"],
-        requested["memory"] >> 20,
-    )
-
-
 @pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", SIZES)
 def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
@@ -217,15 +191,6 @@ def test_headline_mentions_uncounted_custom_resources(ask, command):
 def test_replicas_max_with_an_operator_autoscaler_is_a_caveat(ask, name):
     report = ask(f"{SIMULATE} --replicas max", cluster=CLUSTER, release=SIZES[name][0])[1]
     assert any("own autoscaler" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
-
-
-def damaged(value):
-    """Yield copies of a document in which one value has another type."""
-    yield from (None, "?", -1, [7], {"a": 7})
-    if isinstance(value, dict) and value not in (MAIN, CPU):
-        yield from (value | {key: other} for key in value for other in damaged(value[key]))
-    elif isinstance(value, list):
-        yield from ([other] for other in damaged(value[0]))
 
 
 @pytest.mark.slow(keep=10)
