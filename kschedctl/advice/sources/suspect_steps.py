@@ -73,8 +73,12 @@ def _first_culprit(
             if _undoes_repair(suspect, trial):
                 return False
             own_pods = [pod for pod in result.tasks if pod.workload == key]
-            has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
-            has_pods = has_pods or key in earlier_pods(result.api_state, result.spec.manifests)
+            has_pods = (
+                own_pods
+                or key.kind == "Pod"
+                or result.api_state.descendant_pods(key)
+                or key in earlier_pods(result.api_state, result.spec.manifests)
+            )
             return bool(has_pods) and key not in trial.blocked and not any(pod.victims for pod in own_pods)
         return False
 

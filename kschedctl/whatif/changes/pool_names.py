@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+import numpy as np
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
@@ -102,3 +104,15 @@ def _pool_parts(
 def _traits(node: Node, label_keys: set[str]) -> set[str]:
     labels = (f"{key}={value}" for key, value in node.metadata.labels.items() if key in label_keys)
     return {*labels, *(str(taint) for taint in lasting_taints(node) if taint.is_hard)}
+
+
+def worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
+    """Sort nodes by size, and then by their largest pod, which is the hardest to reschedule."""
+    largest_node = np.maximum(cluster.nodes.allocatable[rows].max(axis=0), 1)
+
+    def weight(row: int) -> tuple[float, float]:
+        requests = cluster.pods.classes.requests[cluster.pods.pod_class[list(cluster.usage.pods[row])]]
+        size = round(float((cluster.nodes.allocatable[row] / largest_node).sum()), 1)
+        return -size, -float((requests / largest_node).max(initial=0))
+
+    return sorted(rows, key=weight)

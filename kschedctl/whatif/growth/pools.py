@@ -22,7 +22,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.pool_names import pool_roles, pool_rows
+from kschedctl.whatif.changes.pool_names import pool_roles, pool_rows, worst_first
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -126,18 +126,6 @@ def free_by_node(cluster: ClusterState, nodes: Sequence[str], resource: str) -> 
         column = cluster.resources.names.index(resource)
         free = cluster.nodes.allocatable[:, column] - cluster.usage.requested[:, column]
     return np.asarray(np.maximum(free[rows], 0), np.int64)
-
-
-def worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
-    """Sort nodes by size, and then by their largest pod, which is the hardest to reschedule."""
-    largest_node = np.maximum(cluster.nodes.allocatable[rows].max(axis=0), 1)
-
-    def weight(row: int) -> tuple[float, float]:
-        requests = cluster.pods.classes.requests[cluster.pods.pod_class[list(cluster.usage.pods[row])]]
-        size = round(float((cluster.nodes.allocatable[row] / largest_node).sum()), 1)
-        return -size, -float((requests / largest_node).max(initial=0))
-
-    return sorted(rows, key=weight)
 
 
 def pool_usage(cluster: ClusterState, nodes: Collection[str]) -> dict[str, ResourceUsage]:

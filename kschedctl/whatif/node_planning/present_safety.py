@@ -18,7 +18,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
-from kschedctl.whatif.growth.pools import worst_first
+from kschedctl.whatif.changes.pool_names import worst_first
 from kschedctl.whatif.node_planning.limit_names import lacks_room
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
