@@ -98,7 +98,7 @@ def test_edit_keeps_the_style_of_the_file(text, expected):
     ("comment", "file", "location"),
     [
         ("", "-", "stdin:8, Pod web, under spec.nodeSelector"),
-        ("# Source: shop/templates/web.yaml", "-", "shop/templates/web.yaml, under spec.nodeSelector"),
+        ("# Source: shop/templates/web.yaml", "-", "rendered from shop/templates/web.yaml, under spec.nodeSelector"),
         ("# Source: shop/templates/web.yaml", "web.yaml", "web.yaml:8, from shop/templates/web.yaml"),
     ],
 )

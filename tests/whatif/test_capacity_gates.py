@@ -202,7 +202,7 @@ def test_node_role_stands_for_a_pool_without_a_label():
 def test_simulated_growth_states_its_share():
     report = Case("simulate --grow 10%", [*pool("ab"), *TINY, *singles(30)]).report()
 
-    assert [kind for note, kind in report["noteKinds"].items() if "25%" in note] == ["growth"]
+    assert [note["code"] for note in report["findings"] if "25%" in note["message"]] == ["grown-share"]
 
 
 def test_pods_that_nothing_replaces_are_counted():
