@@ -40,11 +40,22 @@ def assistant(session, monkeypatch):
     return session[1]
 
 
+def excerpt(result, shown):
+    """Return the result with only the keys that are shown, at every depth."""
+    if isinstance(shown, dict):
+        return {key: excerpt(result[key], value) for key, value in shown.items()}
+    if isinstance(shown, list):
+        return [excerpt(*entries) for entries in zip(result, shown, strict=True)]
+    return result
+
+
 def test_guide_shows_real_results(assistant):
+    shutil.copy(FIXTURES / "shop/prod.yaml", "cluster.yaml")
     guide = (ROOT / "docs/guides/assistants.md").read_text()
-    before, after = map(json.loads, re.findall(r"```json\n(.*?)```", guide, re.DOTALL))
-    assert before.items() <= assistant.call("drain", nodes=["a"]).items()
-    assert after.items() <= assistant.call("drain", nodes=["a"], changes=before["fixes"][0]["changes"]).items()
+    blocks = [json.loads(block) for block in re.findall(r"```json\n(.*?)```", guide, re.DOTALL)]
+    assert blocks[-1]["verdict"] == "yes"
+    for call, shown in zip(blocks[::2], blocks[1::2], strict=True):
+        assert excerpt(assistant.call(call["name"], **call["arguments"]), shown) == shown
 
 
 @pytest.mark.slow
