@@ -150,7 +150,8 @@ def links(page):
 
 def anchors(page):
     headings = re.findall(r"^#+ (.*)$", BLOCK.sub("", read(page)), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    explicit = set(re.findall(r'<a id="([\w-]+)">', read(page)))
+    return explicit | {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def test_links_and_anchors_exist():
