@@ -10,7 +10,6 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from functools import reduce
 from operator import getitem
 from pathlib import Path
@@ -40,10 +39,14 @@ class _ChangedValue(Struct, frozen=True):
 def traced_template(checkout: Checkout, release: ChartRelease, files: Sequence[Path] = ()) -> list[Document]:
     """Render a release, and add to the checkout's `value_origins`. `files` hold the first of its values."""
     documents = template(checkout.programs, release)
-    if checkout.previous is not None:
-        with suppress(RenderError), reading_repository():  # a chart may refuse the markers
+    if checkout.previous is None:
+        return documents
+    try:
+        with reading_repository():
             for key, origin in _origins(checkout, checkout.previous.root, release, files):
                 checkout.value_origins[key].append(origin)
+    except RenderError as error:  # a chart may refuse the markers, which says nothing about the release
+        checkout.trace_errors[release.name] = error
     return documents
 
 

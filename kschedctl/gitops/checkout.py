@@ -98,6 +98,7 @@ class Checkout:
         sync_problems: What seems to keep its rendered applications from syncing.
         possible_url: The URL of another repository whose path also exists in this one.
         value_origins: For each object, the changed Helm values that set its fields.
+        trace_errors: By Helm release, why those values could not be determined.
     """
 
     def __init__(self, root: Path, programs: Programs, previous: Checkout | None = None) -> None:
@@ -115,6 +116,7 @@ class Checkout:
         self._refs = cache(self._list_refs)
         self.possible_url = ""
         self.value_origins: dict[Key, list[ValueOrigin]] = defaultdict(list)
+        self.trace_errors: dict[str, RenderError] = {}
         self.owners: dict[Key, list[str]] = {}
         self.generated_secrets: set[tuple[str, str]] = set()
         self.acyclic_keys: set[Key] = set()

@@ -94,15 +94,25 @@ def _remotes(programs: Programs) -> list[str]:
         raise UsageError(error.detail.partition("\n")[0] or error.message, hint=hint) from None
 
 
+def _with_detail(text: str, error: RenderError | None) -> str:
+    """Append an excerpt of the failed program's output."""
+    detail = " ".join(error.detail.split()) if error else ""
+    if len(detail) > 2 * _MAX_EXCERPT:  # Helm starts with the cause, and Kustomize ends with it
+        detail = f"{detail[:_MAX_EXCERPT]} ... {detail[-_MAX_EXCERPT:]}"
+    return f"{text}: {detail}" if detail else text
+
+
 def _report_problems(head: Checkout, on_warning: Callable[[str], None]) -> None:
     for name, application in head.applications.items():
         if reason := reason_of(application):
-            detail = " ".join(application.failure.detail.split()) if application.failure else ""
-            if len(detail) > 2 * _MAX_EXCERPT:  # Helm starts with the cause, and Kustomize ends with it
-                detail = f"{detail[:_MAX_EXCERPT]} ... {detail[-_MAX_EXCERPT:]}"
-            on_warning(
-                ": ".join(filter(None, (f"cannot render {name}" if application.error else name, reason, detail)))
-            )
+            subject = f"cannot render {name}" if application.error else name
+            on_warning(_with_detail(f"{subject}: {reason}", application.failure))
+    for name, failure in head.trace_errors.items():
+        problem = (
+            f"Helm release {name} was rendered, but reports cannot point at its changed values, "
+            "because a second render with test values failed"
+        )
+        on_warning(_with_detail(f"{problem}: {failure.message}", failure))
     for path in head.options.paths:
         if error := head.applications[path].error:
             raise InputError(f"cannot render it: {error.message}", place=Place(path), hint="See the warning above.")

@@ -13,6 +13,7 @@ DEFAULTS = "api:\n  size: 100m\n  count: 1\n  pool: {}\n"
 OVERSIZED = "cpu: 99000m\napi:\n  size: 99000m\nunused: 99000m\n"
 """Only line 3 has an effect, although the key on line 1 is that of the rendered field."""
 API = yaml.safe_dump(deployment("api", "{{ .Values.api.size }}", "COUNT")).replace("COUNT", "{{ .Values.api.count }}")
+REFUSES_MARKER = API + '{{ if ne .Values.api.size "99000m" }}{{ fail "unsupported size" }}{{ end }}'
 FILES = {
     "chart/Chart.yaml": "{apiVersion: v2, name: api, version: 1.0.0}",
     "chart/values.yaml": DEFAULTS,
@@ -61,9 +62,17 @@ def test_overridden_value_is_not_blamed():
     "template",
     [
         [deployment("api", "99000m")],
-        API + '{{ if ne .Values.api.size "99000m" }}{{ fail "unsupported size" }}{{ end }}',
+        REFUSES_MARKER,
     ],
     ids=["equal by chance", "marker refused"],
 )
 def test_unproven_value_is_not_blamed(template):
     assert traced({"prod.yaml": OVERSIZED, "chart/templates/api.yaml": template}) == (set(), [])
+
+
+@pytest.mark.parametrize("template", [API, REFUSES_MARKER], ids=["marker accepted", "marker refused"])
+def test_failed_render_with_markers_is_a_warning(template):
+    write_checkout("base", FILES)
+    write_checkout("head", FILES | {"prod.yaml": OVERSIZED, "chart/templates/api.yaml": template})
+    messages = render(f"{CHART} --base ../base")
+    assert ("warning:" in messages) == ("unsupported size" in messages) == (template == REFUSES_MARKER)
