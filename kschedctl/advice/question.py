@@ -371,11 +371,17 @@ class Failures(Struct, frozen=True, dict=True):
 
         # A step for particular workloads must unblock all of them, and block no other.
         pending_before = {pod.workload for pod in earlier.pods}
-        if step.evidence or step.workloads.isdisjoint(pending_before):
+        must_finish = step.evidence and not self.reaches_volumes(earlier, step.workloads)
+        if must_finish or step.workloads.isdisjoint(pending_before):
             # `blocked` includes the rollouts that are stuck although no pod lacks a node.
             return self.blocked < earlier.blocked and self.blocked.isdisjoint(step.workloads)
         pending_now = {pod.workload for pod in self.pods}
         return pending_now < pending_before and pending_now.isdisjoint(step.workloads)
+
+    def reaches_volumes(self, earlier: Failures, workloads: frozenset[WorkloadKey]) -> bool:
+        """Return whether workloads that were unschedulable now have their nodes, and wait for a volume instead."""
+        are_scheduled = workloads.isdisjoint(pod.workload for pod in self.pods)
+        return are_scheduled and workloads <= earlier.workloads.keys() and self._any_waits_for_volume(workloads)
 
     def _any_waits_for_volume(self, workloads: frozenset[WorkloadKey]) -> bool:
         return any(

@@ -59,6 +59,7 @@ def _first_culprit(
     `intended` selects the suspects that look intended instead of the slips. Each trial includes the `earlier` steps.
     """
     question = trials.question
+    before = trials.failures([simulation], earlier) if trials.has_run(simulation, earlier) else None
 
     def passes(suspect: Suspect) -> bool:
         """Return whether the workload has its pods without preemption once a suspect is corrected."""
@@ -79,11 +80,15 @@ def _first_culprit(
                 or result.api_state.descendant_pods(key)
                 or key in earlier_pods(result.api_state, result.spec.manifests)
             )
-            return bool(has_pods) and key not in trial.blocked and not any(pod.victims for pod in own_pods)
+            # A volume that stops every rollout is a second problem, and does not clear the suspect.
+            is_solved = key not in trial.blocked or (
+                before is not None and trial.reaches_volumes(before, frozenset([key]))
+            )
+            return bool(has_pods) and is_solved and not any(pod.victims for pod in own_pods)
         return False
 
     suspects = question.what_changed.suspects(key)
-    if trials.has_run(simulation, earlier) and _is_blocked_at_any_count(trials.failures([simulation], earlier), key):
+    if before is not None and _is_blocked_at_any_count(before, key):
         suspects = [suspect for suspect in suspects if suspect.evidence[0].path != "/spec/replicas"]
     tried_slips = []
     if intended:
