@@ -127,7 +127,7 @@ class FixKind(StrEnum):
         "device-plugin",
         1.5,
         Risk.SAFE,
-        "The nodes then advertise the resource.",
+        "If no node has such a device, add one that does.",
         Trait.ASSUMED | Trait.MANUAL,
     )
     OUT_OF_SERVICE = (
