@@ -34,6 +34,7 @@ class UnmodeledFeatures:
         self._manager = manager
         self._transformations: dict[QueueNode, str] = {}
         self._version = KUEUE.version(manager.objects.all(Deployment))
+        self._own_namespaces = {obj.namespace for obj in manager.objects.all(Deployment) if KUEUE.version([obj])}
 
     def of(self, workload: WorkloadInfo) -> Iterator[str]:
         """Yield each feature that could change the decision for a workload, or the nodes of its pods."""
@@ -74,6 +75,9 @@ class UnmodeledFeatures:
         """Yield what a changed default of a later version can depend on."""
         objects = self._manager.objects
         source = workload.source
+        # A Workload with conditions shows that Kueue manages its job.
+        if source.namespace in self._own_namespaces and not source.status.conditions:
+            yield "in its own namespace"
         for owner in source.metadata.owner_references:
             yield owner.kind
             if owner.kind in _JOB_TYPES and (

@@ -66,6 +66,13 @@ class ChangedDefault(ProductFact, frozen=True):
 
 _kueue_gate = partial(ChangedDefault, source="kubernetes-sigs/kueue v0.19.2: pkg/features/kube_features.go")
 KUEUE_DEFAULTS: Final = (
+    ChangedDefault(
+        (0, 15),
+        ("in its own namespace",),
+        "by default ignores the jobs in its own namespace",
+        source="kubernetes-sigs/kueue v0.17.0: pkg/features/kube_features.go, "
+        "ManagedJobsNamespaceSelectorAlwaysRespected",
+    ),
     _kueue_gate((0, 18), ("claims",), "admits only ResourceClaimTemplates whose DeviceClass its configuration maps"),
     _kueue_gate((0, 18), ("kueue.x-k8s.io/elastic-job",), "admits an elastic job in slices"),
     _kueue_gate((0, 18), ("kueue.x-k8s.io/pod-group-name",), "also groups pods by an annotation"),

@@ -70,7 +70,8 @@ def test_types_are_checked_in_kinds_that_are_not_simulated(run_on, value, fields
     assert outcome(run_on, "simulate", BASE, [settings, m.deployment("api", 1, SPEC)]) == expected
 
 
-def kueue(version):
+def kueue(version, namespace="kueue-system"):
+    controller = live_deployment("kueue", m.pod_spec(1, image=f"registry.k8s.io/kueue/kueue:v{version}"))
     flavor = {"name": "any", "resources": [{"name": name, "nominalQuota": "1Ti"} for name in ("cpu", "memory")]}
     spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": ["cpu", "memory"], "flavors": [flavor]}]}
     group = "kueue.x-k8s.io/v1beta2"
@@ -78,7 +79,7 @@ def kueue(version):
         m.manifest(group, "ResourceFlavor", "any"),
         m.manifest(group, "ClusterQueue", "all", spec=spec),
         *(m.manifest(group, "LocalQueue", name, m.NAMESPACE, spec={"clusterQueue": "all"}) for name in "ab"),
-        *live_deployment("kueue", m.pod_spec(1, image=f"registry.k8s.io/kueue/kueue:v{version}")),
+        *(obj | {"metadata": obj["metadata"] | {"namespace": namespace}} for obj in controller),
     ]
 
 
@@ -185,3 +186,13 @@ def test_long_chain_of_cohorts_is_unsupported():
 
 def test_newer_kueue_does_not_concern_a_workload_without_a_queue(run_on):
     assert outcome(run_on, "simulate", [*BASE, *kueue("0.21.0")], [m.deployment("api", 1, SPEC)]) == YES
+
+
+@pytest.mark.parametrize(
+    ("version", "namespace", "is_unknown"),
+    [("0.18.0", m.NAMESPACE, True), ("0.18.0", "queues", False), ("0.14.0", m.NAMESPACE, False)],
+)
+def test_kueue_may_ignore_a_job_in_its_own_namespace(run_on, version, namespace, is_unknown):
+    spec = {"suspend": True, "template": {"spec": SPEC | {"restartPolicy": "Never"}}}
+    job = queued(m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec))
+    assert is_kueue_unknown(run_on, kueue(version, namespace), [job]) == is_unknown
