@@ -89,3 +89,13 @@ def test_oversized_pod_blames_its_own_nodes_only_if_others_are_larger(other_cpu,
     cluster = [own, node("other", cpu=other_cpu), pod("dns", "other"), old]
     report = cli.ask_json("gate --no-fixes", cluster, [new]).report
     assert ("own-node" in report["blocked"][0]["cause"]["reason"]) == names_own_node
+
+
+def test_long_chart_names_keep_the_table_of_changes():
+    names = [f"argo-cd-argocd-{part}-controller" for part in ("applicationset", "notifications")]
+    release = [labeled(deployment(name, 1, memory="1Gi"), {}, namespace="argo-cd") for name in names]
+    rows = [line.split() for line in cli.ask("gate", CLUSTER, release).stdout.splitlines()]
+    header = [row[:3] for row in rows].index(["WORKLOAD", "CHANGE", "PODS"])
+    first, second = rows[header + 1 : header + 3]
+    assert first[0] != second[0]
+    assert first[1:] == second[1:]
