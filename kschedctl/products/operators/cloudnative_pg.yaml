@@ -9,7 +9,8 @@ kinds:
     workloadName: $name
     strategy: /spec/deploymentStrategy
     replicas: /spec/instances
-    template: /spec/template
+    template: {$merge: [{spec: {serviceAccountName: /spec/serviceAccountName}}, /spec/template]}
+    unmodeled: [/spec/template/spec/hostNetwork]  # the ports that the operator adds become host ports
     container: pgbouncer
     image: /spec/pgbouncer/image
     initContainers:

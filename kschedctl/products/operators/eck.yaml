@@ -14,6 +14,7 @@ definitions:
   workload: Deployment
   template: /spec/podTemplate
   replicas: {$first: [/spec/count, 0]}
+  unmodeled: [/spec/podTemplate/spec/hostNetwork]  # the ports that the operator adds become host ports
 - &daemon-set
   when: /spec/daemonSet
   workload: DaemonSet
@@ -29,6 +30,13 @@ definitions:
   <<: *common
   workloadName: "{$name}-beat-{/spec/type}"
   container: /spec/type
+  placement:
+    volumes:
+    - $if:
+      - /spec/daemonSet/podTemplate/spec/volumes/beat-data
+      - /spec/deployment/podTemplate/spec/volumes/beat-data
+      then: null
+      else: {name: beat-data, hostPath: {path: beat-data}}  # the real path affects no check
   sidecars: []  # those for monitoring request nothing
   labels: {common.k8s.elastic.co/type: beat, beat.k8s.elastic.co/name: $name}
   defaultResources: {requests: {cpu: 100m, memory: 300Mi}, limits: {cpu: 100m, memory: 300Mi}}
@@ -36,6 +44,21 @@ definitions:
   <<: *common
   workloadName: "{$name}-agent"
   container: agent
+  placement:
+    volumes:
+    - $if:
+      - /spec/daemonSet/podTemplate/spec/volumes/agent-data
+      - /spec/deployment/podTemplate/spec/volumes/agent-data
+      - /spec/statefulSet/podTemplate/spec/volumes/agent-data
+      then: null
+      else: {name: agent-data, hostPath: {path: agent-data}}  # the real path affects no check
+  unmodeled:
+  - $if:
+    - /spec/daemonSet/podTemplate/spec/hostNetwork
+    - /spec/deployment/podTemplate/spec/hostNetwork
+    - /spec/statefulSet/podTemplate/spec/hostNetwork
+    matches: (?i)true
+    then: {$if: /spec/fleetServerEnabled, then: the port of Fleet Server on the host network}
   labels: {common.k8s.elastic.co/type: agent, agent.k8s.elastic.co/name: $name}
   defaultResources:
     $if: /spec/mode
@@ -47,12 +70,29 @@ definitions:
   $if: /spec/secureSettings
   then:
     name: elastic-internal-init-keystore
-    resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}
+    resources:
+      $first:
+      - /spec/podTemplate/spec/initContainers/elastic-internal-init-keystore/resources
+      - {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}
 - &zone-key {$first: [/zoneAwareness/topologyKey, topology.kubernetes.io/zone]}
 - &node-set
   elasticsearch.k8s.elastic.co/cluster-name: $name
   elasticsearch.k8s.elastic.co/statefulset-name: "{$name}-es-{/name}"
-- &roles {$first: [/config/node.roles, /config/node/roles, [master, data, ingest]]}
+- &unless-false {matches: "(?i)false", then: null}
+- &has-role  # IsConfiguredWithRole in pkg/apis/elasticsearch/v1/elasticsearch_config.go
+  $if:
+    $first:
+    - /config/node.roles
+    - /config/node/roles
+    - - {<<: *unless-false, $if: /config/node.master, else: master}
+      - {<<: *unless-false, $if: /config/node.ingest, else: ingest}
+      - {<<: *unless-false, $if: /config/node.ml, else: ml}
+      - {<<: *unless-false, $if: /config/node.remote_cluster_client, else: remote_cluster_client}
+      - <<: *unless-false
+        $if: /config/node.data
+        else: [data, data_content, data_hot, data_warm, data_cold, data_frozen, transform]
+  then: "true"
+  else: "false"
 kinds:
 - group: elasticsearch.k8s.elastic.co
   kind: Elasticsearch
@@ -65,34 +105,37 @@ kinds:
     workloadName: "{$name}-es-{/name}"
     replicas: {$first: [/count, 0]}
     template: /podTemplate
+    unmodeled: [/podTemplate/spec/hostNetwork]
+    let: {zone: *zone-key}
     container: elasticsearch
     resources: /resources
     defaultResources: {requests: {memory: 2Gi}, limits: {memory: 2Gi}}
     initContainers:
-    - {name: elastic-internal-init-filesystem, resources: *small}
+    - name: elastic-internal-init-filesystem
+      resources: {$first: [/podTemplate/spec/initContainers/elastic-internal-init-filesystem/resources, *small]}
     - $if: $/spec/secureSettings
       then:
         name: elastic-internal-init-keystore
-        resources: {requests: {cpu: 500m, memory: 196Mi}, limits: {cpu: 500m, memory: 196Mi}}
+        resources:
+          $first:
+          - /podTemplate/spec/initContainers/elastic-internal-init-keystore/resources
+          - {requests: {cpu: 500m, memory: 196Mi}, limits: {cpu: 500m, memory: 196Mi}}
     labels:
       <<: *node-set
       common.k8s.elastic.co/type: elasticsearch
       elasticsearch.k8s.elastic.co/version: "{$/spec/version}"
-      elasticsearch.k8s.elastic.co/node-master:
-        $if: /config/node.master
-        matches: (?i)false
-        then: "false"
-        else: {$if: *roles, matches: master, then: "true", else: "false"}
-      elasticsearch.k8s.elastic.co/node-data:
-        $if: /config/node.data
-        matches: (?i)false
-        then: "false"
-        else: {$if: *roles, matches: data, then: "true", else: "false"}
-      elasticsearch.k8s.elastic.co/node-ingest:
-        $if: /config/node.ingest
-        matches: (?i)false
-        then: "false"
-        else: {$if: *roles, matches: ingest, then: "true", else: "false"}
+      elasticsearch.k8s.elastic.co/node-master: {<<: *has-role, matches: master}
+      elasticsearch.k8s.elastic.co/node-data: {<<: *has-role, matches: data}
+      elasticsearch.k8s.elastic.co/node-data_content: {<<: *has-role, matches: data_content}
+      elasticsearch.k8s.elastic.co/node-data_hot: {<<: *has-role, matches: data_hot}
+      elasticsearch.k8s.elastic.co/node-data_warm: {<<: *has-role, matches: data_warm}
+      elasticsearch.k8s.elastic.co/node-data_cold: {<<: *has-role, matches: data_cold}
+      elasticsearch.k8s.elastic.co/node-data_frozen: {<<: *has-role, matches: data_frozen}
+      elasticsearch.k8s.elastic.co/node-ingest: {<<: *has-role, matches: ingest}
+      elasticsearch.k8s.elastic.co/node-ml: {<<: *has-role, matches: ml}
+      elasticsearch.k8s.elastic.co/node-transform: {<<: *has-role, matches: transform}
+      elasticsearch.k8s.elastic.co/node-remote_cluster_client: {<<: *has-role, matches: remote_cluster_client}
+      elasticsearch.k8s.elastic.co/node-voting_only: {<<: *has-role, matches: voting_only}
     placement:
       affinity:
         $if: /podTemplate/spec/affinity
@@ -105,8 +148,13 @@ kinds:
                 topologyKey: kubernetes.io/hostname
                 labelSelector: {matchLabels: {elasticsearch.k8s.elastic.co/cluster-name: $name}}
       topologySpreadConstraints:
-      - $if: /zoneAwareness
-        then: {maxSkew: 1, topologyKey: *zone-key, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: *node-set}}
+      - $if:  # a constraint of the template keeps its own selector
+          $each: /podTemplate/spec/topologySpreadConstraints
+          value: {$if: /topologyKey, differs: $zone, then: null, else: [/labelSelector/matchLabels, /labelSelector/matchExpressions]}
+        then: null
+        else:
+          $if: /zoneAwareness
+          then: {maxSkew: 1, topologyKey: $zone, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: *node-set}}
     nodeRequirements:
     - $if: /zoneAwareness
       then:
@@ -133,7 +181,10 @@ kinds:
       common.k8s.elastic.co/type: kibana
       kibana.k8s.elastic.co/name: $name
       kibana.k8s.elastic.co/version: "{/spec/version}"
-    initContainers: [{name: elastic-internal-init, resources: *small}, *keystore]
+    initContainers:
+    - name: elastic-internal-init
+      resources: {$first: [/spec/podTemplate/spec/initContainers/elastic-internal-init/resources, *small]}
+    - *keystore
     strategy:  # getStrategyType in driver.go: two versions never run together
       $if: $pod/metadata/labels/kibana.k8s.elastic.co~1version
       differs: /spec/version
@@ -192,11 +243,15 @@ kinds:
     workload: StatefulSet
     strategy: {$merge: [{type: RollingUpdate}, /spec/updateStrategy]}
     initContainers:
-    - {name: logstash-internal-init-config, resources: *small}
+    - name: logstash-internal-init-config
+      resources: {$first: [/spec/podTemplate/spec/initContainers/logstash-internal-init-config/resources, *small]}
     - $if: /spec/secureSettings
       then:
         name: elastic-internal-init-keystore
-        resources: {requests: {cpu: "1", memory: 1Gi}, limits: {cpu: "1", memory: 1Gi}}
+        resources:
+          $first:
+          - /spec/podTemplate/spec/initContainers/elastic-internal-init-keystore/resources
+          - {requests: {cpu: "1", memory: 1Gi}, limits: {cpu: "1", memory: 1Gi}}
     volumeClaimTemplates: /spec/volumeClaimTemplates
     storage: [{name: logstash-data, size: 1.5Gi}]
 - group: beat.k8s.elastic.co

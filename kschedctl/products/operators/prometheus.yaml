@@ -28,7 +28,7 @@ definitions:
   initContainers: [{name: init-config-reloader, resources: *reloader-resources}]
   template:
     metadata: /spec/podMetadata
-    spec: {containers: /spec/containers, initContainers: /spec/initContainers}
+    spec: {containers: /spec/containers, initContainers: /spec/initContainers, serviceAccountName: /spec/serviceAccountName}
   placement:
     nodeSelector: /spec/nodeSelector
     affinity: /spec/affinity
@@ -65,7 +65,7 @@ definitions:
 kinds:
 - group: monitoring.coreos.com
   kind: Prometheus
-  source: "prometheus-operator/prometheus-operator: pkg/prometheus/server/statefulset.go"
+  source: "prometheus-operator/prometheus-operator v0.93.0: pkg/prometheus/server/statefulset.go"
   ignored: [/spec/storage, /spec/externalLabels]
   pods:
   - <<: *server
@@ -78,7 +78,7 @@ kinds:
     - *reloader-sidecar
 - group: monitoring.coreos.com
   kind: Alertmanager
-  source: "prometheus-operator/prometheus-operator: pkg/alertmanager/statefulset.go"
+  source: "prometheus-operator/prometheus-operator v0.93.0: pkg/alertmanager/statefulset.go"
   ignored: [/spec/storage]
   pods:
   - <<: *server

@@ -12,6 +12,7 @@ kinds:
     podManagementPolicy: /spec/override/statefulSet/spec/podManagementPolicy
     replicas: {$first: [/spec/override/statefulSet/spec/replicas, /spec/replicas]}
     template: /spec/override/statefulSet/spec/template
+    unmodeled: [/spec/override/statefulSet/spec/template/spec/hostNetwork]  # its ports become host ports
     container: rabbitmq
     image: /spec/image
     resources:

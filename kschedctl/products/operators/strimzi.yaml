@@ -1,5 +1,6 @@
 apiVersion: kschedctl.dev/v1alpha1
 kind: PodTemplates
+# What concerns v1beta2 follows the same classes in 0.45.0 to 0.51.0.
 definitions:
 - &labels
   strimzi.io/cluster: $name
@@ -42,11 +43,12 @@ definitions:
   - /storage/overrides
   - &overrides {$if: {$each: /storage/volumes, value: /overrides}, then: the overrides of its volumes}
 - &cluster $/metadata/labels/strimzi.io~1cluster
-- &own-brokers  # before 0.46, a Kafka could do without node pools
+- &own-brokers  # before 0.46, a Kafka with ZooKeeper could do without node pools
   $if: $/metadata/annotations/strimzi.io~1node-pools
   matches: enabled
   then: null
-  else: $/spec/kafka/replicas
+  else: {$if: $/spec/zookeeper, then: $/spec/kafka/replicas}
+- &is-v1beta2 {$if: $/apiVersion, matches: .*/v1beta2}
 kinds:
 - group: kafka.strimzi.io
   kind: KafkaNodePool
@@ -78,17 +80,22 @@ kinds:
     - *overrides
     - {$if: $related/spec/kafka/template/pod/templatedVolumes, then: the templatedVolumes of its Kafka}
     - {$if: {$first: [$related, $pod]}, then: null, else: "what it inherits from its Kafka, which is not in the manifests"}
+    - $if: {$if: /template/pod, then: null, else: {$if: /template, then: *is-v1beta2}}
+      then:  # only the loss of these two can keep a pod from running
+        $if: [$related/spec/kafka/template/pod/tolerations, $related/spec/kafka/template/pod/priorityClassName]
+        then: that its spec.template hides the pod template of its Kafka before Strimzi 0.49
     template:
       metadata: {$if: /template/pod, then: /template/pod/metadata, else: $related/spec/kafka/template/pod/metadata}
-    nodeRequirements:
-    - $if: {$if: /roles, matches: broker, then: $related/spec/kafka/rack/topologyKey}
+    nodeRequirements:  # controllers are exempt since 1.0
+    - $if: {$if: [*is-v1beta2, {$if: /roles, matches: broker}], then: $related/spec/kafka/rack/topologyKey}
       then: {key: $related/spec/kafka/rack/topologyKey, operator: Exists}
     labels:
       $merge:
-      - {$if: $related, then: $related/metadata/labels, else: $pod/metadata/labels}
+      - {$if: $related, then: null, else: $pod/metadata/labels}
       - $/metadata/labels
       - strimzi.io/kind: Kafka
         strimzi.io/name: "{$/metadata/labels/strimzi.io~1cluster}-kafka"
+        strimzi.io/controller: strimzipodset
         strimzi.io/controller-name: "{$/metadata/labels/strimzi.io~1cluster}-{$name}"
         strimzi.io/component-type: kafka
         strimzi.io/pool-name: $name
@@ -98,12 +105,18 @@ kinds:
         app.kubernetes.io/instance: *cluster
         app.kubernetes.io/part-of: strimzi-{$/metadata/labels/strimzi.io~1cluster}
         app.kubernetes.io/managed-by: strimzi-cluster-operator
+      - {$if: /template/pod, then: /template/pod/metadata/labels, else: $related/spec/kafka/template/pod/metadata/labels}
 - group: kafka.strimzi.io
   kind: Kafka
   source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/EntityOperator.java, CruiseControl.java, KafkaExporter.java"
   related: {/kind: KafkaNodePool, /metadata/labels/strimzi.io~1cluster: $name}
   affects: {strimzi.io/name: "{$name}-kafka"}
-  ignored: [/spec/kafka, /spec/zookeeper, /spec/entityOperator/template]
+  ignored:
+  - /spec/kafka
+  - /spec/zookeeper
+  - /spec/entityOperator/template
+  - /spec/entityOperator/tlsSidecar  # no component has this sidecar since 0.41
+  - /spec/cruiseControl/tlsSidecar
   unmodeled:
   - /spec/jmxTrans
   - {$if: {$first: [$related, *own-brokers]}, then: null, else: "its KafkaNodePools, which are not in the manifests"}
@@ -118,6 +131,9 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-kafka", strimzi.io/component-type: kafka, app.kubernetes.io/name: kafka}
+      - {strimzi.io/controller: strimzipodset, strimzi.io/controller-name: "{$name}-kafka"}
+      - {strimzi.io/pool-name: kafka, strimzi.io/broker-role: "true", strimzi.io/controller-role: "false"}
+      - /template/pod/metadata/labels
   - <<: *pod-set
     at: /spec/zookeeper
     when: {$if: $/metadata/annotations/strimzi.io~1kraft, matches: enabled, then: null, else: $entry}
@@ -129,6 +145,8 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-zookeeper", strimzi.io/component-type: zookeeper, app.kubernetes.io/name: zookeeper}
+      - {strimzi.io/controller: strimzipodset, strimzi.io/controller-name: "{$name}-zookeeper"}
+      - /template/pod/metadata/labels
   - <<: *component
     at: /spec/entityOperator
     when: {$first: [/topicOperator, /userOperator]}
@@ -140,22 +158,22 @@ kinds:
     sidecars:
     - $if: {$if: /topicOperator, then: /userOperator}
       then: {name: user-operator, image: /userOperator/image, resources: /userOperator/resources}
-    - &tls-sidecar {$if: /tlsSidecar, then: {name: tls-sidecar, resources: /tlsSidecar/resources}}  # only in v1beta2
     labels:
       $merge:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-entity-operator", strimzi.io/component-type: entity-operator, app.kubernetes.io/name: entity-operator}
+      - /template/pod/metadata/labels
   - <<: *component
     at: /spec/cruiseControl
     workloadName: "{$name}-cruise-control"
     container: cruise-control
-    sidecars: [*tls-sidecar]
     labels:
       $merge:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-cruise-control", strimzi.io/component-type: cruise-control, app.kubernetes.io/name: cruise-control}
+      - /template/pod/metadata/labels
   - <<: *component
     at: /spec/kafkaExporter
     workloadName: "{$name}-kafka-exporter"
@@ -165,6 +183,7 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-kafka-exporter", strimzi.io/component-type: kafka-exporter, app.kubernetes.io/name: kafka-exporter}
+      - /template/pod/metadata/labels
 - group: kafka.strimzi.io
   kind: KafkaConnect
   source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaConnectCluster.java"
@@ -180,6 +199,8 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-connect", strimzi.io/component-type: kafka-connect, app.kubernetes.io/name: kafka-connect}
+      - {strimzi.io/controller: strimzipodset, strimzi.io/controller-name: "{$name}-connect"}
+      - /template/pod/metadata/labels
 - group: kafka.strimzi.io
   kind: KafkaMirrorMaker2
   source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaMirrorMaker2Cluster.java"
@@ -195,6 +216,8 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-mirrormaker2", strimzi.io/component-type: kafka-mirror-maker-2, app.kubernetes.io/name: kafka-mirror-maker-2}
+      - {strimzi.io/controller: strimzipodset, strimzi.io/controller-name: "{$name}-mirrormaker2"}
+      - /template/pod/metadata/labels
 - group: kafka.strimzi.io
   kind: KafkaBridge
   source: "strimzi/strimzi-kafka-operator 1.2.0: cluster-operator/.../model/KafkaBridgeCluster.java"
@@ -208,3 +231,4 @@ kinds:
       - $/metadata/labels
       - *labels
       - {strimzi.io/name: "{$name}-bridge", strimzi.io/component-type: kafka-bridge, app.kubernetes.io/name: kafka-bridge}
+      - /template/pod/metadata/labels
