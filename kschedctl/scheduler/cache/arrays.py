@@ -28,3 +28,8 @@ def group_by_values(rows: Ints, columns: Sequence[Column]) -> list[Ints]:
     starts = [0, *(np.flatnonzero(starts_group) + 1).tolist()]
     groups = (sorted_rows[start:end] for start, end in zip(starts, [*starts[1:], len(rows)], strict=True))
     return sorted(groups, key=lambda group: group.item(0))
+
+
+def take_rows(array: Ints, rows: Ints) -> Ints:
+    """Return some rows of an array. The index -1 gives a row of zeros."""
+    return np.concatenate((array, np.zeros((1, *array.shape[1:]), np.int64)))[rows]

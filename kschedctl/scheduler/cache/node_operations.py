@@ -109,7 +109,7 @@ class NodeOperations:
         """Rebuild the node table after nodes were added, removed or changed.
 
         Pods keep their nodes by name, and pods on removed nodes become unassigned. `changes` is replaced,
-        both now and on undo, which invalidates per-row caches.
+        which invalidates per-row caches.
 
         Args:
             nodes: Admitted nodes in the order they were added.
@@ -117,6 +117,7 @@ class NodeOperations:
         """
         old_table = self.nodes
         old_usage = self.usage
+        old_changes = self.changes
         old_start = self.next_start
         old_present = self.present
         old_pod_rows = self.pods.node.copy()
@@ -124,16 +125,14 @@ class NodeOperations:
         self.nodes = NodeTable(nodes, self._resources, old_table, order)
         self.changes = new_pod_move_log(self.nodes.count)
         self.present = PresentNodes.all_rows(self.nodes.count)
-        old_rows = np.fromiter((old_table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
-        new_rows = np.fromiter((self.nodes.row_of.get(name, -1) for name in old_table.names), np.int64)
-        self.usage = old_usage.rearranged(old_rows)
-        self.pods.node[:] = np.append(new_rows, -1)[old_pod_rows]
+        self.usage = old_usage.rearranged(old_table.rows_of(self.nodes.names))
+        self.pods.node[:] = np.append(self.nodes.rows_of(old_table.names), -1)[old_pod_rows]
         self.next_start = old_start % max(self.nodes.count, 1)
 
         def undo() -> None:
-            # Start a new log so that caches built in the meantime are not mistaken for current.
+            # A cache that was not used in the meantime still follows the old log, and is valid again.
             self.nodes = old_table
-            self.changes = new_pod_move_log(old_table.count)
+            self.changes = old_changes
             self.present = old_present
             self.usage = old_usage
             self.next_start = old_start

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import count
 from typing import TypeVar
 
 from kschedctl.objects.grouping import group_pairs
@@ -34,10 +35,12 @@ def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
 
     The first node of each zone, zones in order of first appearance, then the second of each, and so on.
     """
-    zones = group_pairs((zone_key(node_labels), position) for position, node_labels in enumerate(labels))
-    if len(zones) <= 1:
-        return list(range(len(labels)))
-    return _round_robin(zones.values())
+    return order_by_zone(map(zone_key, labels))
+
+
+def order_by_zone(zones: Iterable[ZoneKey]) -> list[int]:
+    """Like `snapshot_order`, given the nodes' zones."""
+    return _round_robin(group_pairs(zip(zones, count())).values())
 
 
 def _round_robin(zones: Collection[Sequence[T]]) -> list[T]:

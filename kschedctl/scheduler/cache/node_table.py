@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from functools import cached_property
+from itertools import repeat
 
 import numpy as np
 from msgspec.structs import replace
@@ -13,10 +14,10 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import NodeTerm, Requirement
-from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask, take_rows
 from kschedctl.scheduler.cache.images import ImageSpread, ImageTable
 from kschedctl.scheduler.cache.node_labels import LabelColumn, NodeLabels
-from kschedctl.scheduler.cache.node_order import snapshot_order, zone_key
+from kschedctl.scheduler.cache.node_order import ZoneKey, order_by_zone, zone_key
 from kschedctl.scheduler.cache.resource_index import ResourceIndex, pad_columns
 
 
@@ -54,22 +55,29 @@ class NodeTable:
         set the row order, which can no longer be derived from `nodes` once nodes have been removed.
         `similar_table` saves work in the same way, but belongs to another cluster, whose history has no effect.
         """
+        known_table = similar_table if previous_table is None else previous_table
+        known_zones = {} if known_table is None else known_table._zone_by_node
+        names = [node.metadata.name for node in nodes]
+        known_rows = np.full(len(nodes), -1) if known_table is None else known_table._identical_rows(nodes)
+        self._zone_by_node: dict[str, ZoneKey] = {
+            name: zone_key(node.metadata.labels) if row < 0 else known_zones[name]
+            for name, node, row in zip(names, nodes, known_rows.tolist(), strict=True)
+        }
         if order is None:
-            rows = snapshot_order([node.metadata.labels for node in nodes])
-            self.objects: tuple[Node, ...] = tuple(nodes[i] for i in rows)
+            positions = order_by_zone(map(self._zone_by_node.__getitem__, names))
         else:
-            node_by_name = {node.name: node for node in nodes}
-            self.objects = tuple(node_by_name[name] for name in order)
-        self.names: list[str] = [node.name for node in self.objects]
+            position_of = {name: position for position, name in enumerate(names)}
+            positions = [position_of[name] for name in order]
+        self.objects: tuple[Node, ...] = tuple(map(nodes.__getitem__, positions))
+        self.names: list[str] = [names[position] for position in positions]
         self.row_of: dict[str, int] = {name: row for row, name in enumerate(self.names)}
-        self.insertion_order: list[int] = [self.row_of[node.name] for node in nodes]
+        self.insertion_order: list[int] = [self.row_of[name] for name in names]
         self._resource_index = resources
         node_count = len(self.objects)
         self.unschedulable = np.fromiter((node.spec.unschedulable for node in self.objects), bool, node_count)
         self.allowed_pods = np.zeros(node_count, np.int64)
         self._allocatable = np.zeros((node_count, len(resources)), np.int64)
-        known_table = similar_table if previous_table is None else previous_table
-        self._fill_allocatable(known_table)
+        self._fill_allocatable(known_table, known_rows[positions])
         self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
         self.taints: tuple[Taint, ...] = tuple(
             dict.fromkeys(taint for node in self.objects for taint in node.spec.taints)
@@ -90,6 +98,8 @@ class NodeTable:
 
         The scheduler keeps the size that it saw first for as long as any node has the image.
         """
+        if not any(node.status.images for node in self.objects):
+            return {}
         keeps_images = np.array([_has_node_with_same_images(new_table, node) for node in self.objects], bool)
         image_names = set(self._image_sizes)
         for row in np.flatnonzero(~keeps_images).tolist():
@@ -133,6 +143,8 @@ class NodeTable:
             patched_table.label_columns = self.label_columns.patched(labels_by_row)
         if field_differs(lambda node: zone_key(node.metadata.labels)):
             vars(patched_table).pop("zones", None)
+            new_zones = {node.name: zone_key(node.metadata.labels) for node in nodes.values()}
+            patched_table._zone_by_node = self._zone_by_node | new_zones
         if field_differs(lambda node: node.spec.taints):
             vars(patched_table).pop("taint_lists", None)
             new_taints = (taint for node in nodes.values() for taint in node.spec.taints)
@@ -149,13 +161,18 @@ class NodeTable:
         rows = sorted(self._patched_nodes.keys() | other_table._patched_nodes.keys())
         return np.array([row for row in rows if self.objects[row] is not other_table.objects[row]], np.int64)
 
-    def _fill_allocatable(self, previous_table: NodeTable | None) -> None:
-        previous_nodes = () if previous_table is None else previous_table.objects
-        row_by_node_id = {id(node): row for row, node in enumerate(previous_nodes)}
-        previous_rows = np.fromiter((row_by_node_id.get(id(node), -1) for node in self.objects), np.int64, self.count)
+    def rows_of(self, names: Sequence[str]) -> Ints:
+        """Return the row of each name, or -1 if the table has no such node, int64 (k,)."""
+        return np.fromiter(map(self.row_of.get, names, repeat(-1)), np.int64, len(names))
+
+    def _identical_rows(self, nodes: Sequence[Node]) -> Ints:
+        row_by_node_id = dict(zip(map(id, self.objects), range(self.count), strict=True))
+        return np.fromiter(map(row_by_node_id.get, map(id, nodes), repeat(-1)), np.int64, len(nodes))
+
+    def _fill_allocatable(self, previous_table: NodeTable | None, previous_rows: Ints) -> None:
         if previous_table is not None:
-            self._allocatable = np.pad(previous_table.allocatable, ((0, 1), (0, 0)))[previous_rows]
-            self.allowed_pods = np.append(previous_table.allowed_pods, 0)[previous_rows]
+            self._allocatable = take_rows(previous_table.allocatable, previous_rows)
+            self.allowed_pods = take_rows(previous_table.allowed_pods, previous_rows)
         self._read_allocatable(np.flatnonzero(previous_rows < 0).tolist())
 
     def _read_allocatable(self, rows: Sequence[int]) -> None:
@@ -192,7 +209,7 @@ class NodeTable:
     @cached_property
     def zones(self) -> Ints:
         """int64 (N,): each node's zone index, used to order nodes as the scheduler's snapshot does."""
-        zone_keys = [zone_key(node.metadata.labels) for node in self.objects]
+        zone_keys = [self._zone_by_node[name] for name in self.names]
         index_by_zone = {key: i for i, key in enumerate(dict.fromkeys(zone_keys))}
         return np.fromiter(map(index_by_zone.__getitem__, zone_keys), np.int64, self.count)
 

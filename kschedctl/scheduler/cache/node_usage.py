@@ -8,7 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, take_rows
 from kschedctl.scheduler.cache.host_ports import UsedPorts
 from kschedctl.scheduler.cache.pod_classes import saturated_sum
 from kschedctl.scheduler.cache.pod_table import PodTable
@@ -59,9 +59,9 @@ class NodeUsage:
         rearranged_usage = NodeUsage.__new__(NodeUsage)
         rearranged_usage._pod_table = self._pod_table
         rearranged_usage._all_pod_ids = None
-        rearranged_usage._requested = np.pad(self._requested, ((0, 1), (0, 0)))[rows]
-        rearranged_usage.non_zero = np.pad(self.non_zero, ((0, 1), (0, 0)))[rows]
-        rearranged_usage.pod_count = np.append(self.pod_count, 0)[rows]
+        rearranged_usage._requested = take_rows(self._requested, rows)
+        rearranged_usage.non_zero = take_rows(self.non_zero, rows)
+        rearranged_usage.pod_count = take_rows(self.pod_count, rows)
         rearranged_usage.pods = [list(self.pods[row]) if row >= 0 else [] for row in rows.tolist()]
         rearranged_usage.ports = self.ports.rearranged(rows)
         return rearranged_usage

@@ -12,7 +12,7 @@ Only the second group reads pod labels, so StatefulSet replicas share an entry d
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from operator import is_
 from typing import Any
 
@@ -339,8 +339,17 @@ class EvaluationCache:
         entry = self._get_entry(framework, pod, cluster)
         return None if entry is None or entry.needs_full_evaluation else entry.lookup(pod, cluster)
 
-    def evaluate_pinned(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
-        """Like `evaluate`, for DaemonSet pods. Each names its own node, so they share an unpinned pod's entry."""
+    def evaluate_pinned(
+        self,
+        framework: Framework,
+        pod: PodRecord,
+        cluster: ClusterState,
+        shortcut: Callable[[PodRecord], Evaluation | None] | None = None,
+    ) -> Evaluation | None:
+        """Like `evaluate`, for DaemonSet pods. Each names its own node, so they share an unpinned pod's result.
+
+        A new node makes every entry useless, so a `shortcut` that needs none is asked first.
+        """
         pin = split_node_pin(pod.pod.spec.affinity)
         if pin is None or (row := cluster.row_of(pin[0])) is None or not _narrows_to_pinned_node(framework):
             return None
@@ -350,8 +359,9 @@ class EvaluationCache:
             self._unpinned_specs[owner] = spec
         unpinned = replace(pod.pod, spec=self._unpinned_specs[owner])
         unpinned_record = PodRecord(pod.id, unpinned, cluster.pods.classes.classify(unpinned))
-        entry = self._get_entry(framework, unpinned_record, cluster)
-        evaluation = None if entry is None or entry.phase.nodes is not None else entry.evaluate(pod, cluster)
+        if (evaluation := shortcut(unpinned_record) if shortcut else None) is None:
+            entry = self._get_entry(framework, unpinned_record, cluster)
+            evaluation = None if entry is None or entry.phase.nodes is not None else entry.evaluate(pod, cluster)
         if evaluation is None or not evaluation.feasible_mask[row]:
             return None
         phase = replace(evaluation.phase, nodes=frozenset(pin[:1]), narrowed_by={_NODE_AFFINITY})

@@ -128,7 +128,18 @@ class OrdinaryPods:
         self._nodes_by_key: dict[int, _Nodes] = {}
         self._order: tuple[object, int, Ints] = (None, 0, cluster.present.order)
 
-    def fit(self, pod: PodRecord) -> Fit | None:
+    def evaluate(self, pod: PodRecord) -> Evaluation | None:
+        """Filter the nodes for a caller that selects none. Return None if that takes the plugins.
+
+        So does a hard spread constraint here, because callers pin the pod to a node or weigh its domains themselves.
+        """
+        fit = self.fit(pod, is_for_selection=False)
+        return None if fit is None else self._evaluation(fit)
+
+    def _evaluation(self, fit: Fit) -> Evaluation:
+        return Evaluation(fit.nodes.entry.phase, self._cluster.present.order, fit.mask, self._score)
+
+    def fit(self, pod: PodRecord, *, is_for_selection: bool = True) -> Fit | None:
         """Filter the nodes. Return None if that takes the plugins."""
         cluster = self._cluster
         is_overlooking = cluster.unlisted.with_affinity or cluster.unlisted.with_required_anti_affinity
@@ -139,8 +150,10 @@ class OrdinaryPods:
         if pod.pod.node_name or (rules := self._book.rules(pod, cluster)) is None:
             return None
         terms = list(self._book.terms(rules, pod, cluster))
-        if not (terms or rules.hard or rules.soft):
+        if is_for_selection and not (terms or rules.hard or rules.soft):
             return None  # `BestNodes` places such pods without scanning the nodes
+        if rules.hard and not is_for_selection:
+            return None
         nodes = self._nodes_for(rules, pod)
         table = ResourceTable.for_cluster(cluster)
         if nodes is None or table is None:
@@ -193,13 +206,12 @@ class OrdinaryPods:
         if not len(tied):
             return None
         row = tied.item(0) if len(tied) == 1 else self._policy.choose(pod, best, feasible, cluster.nodes.names)
-        evaluation = Evaluation(fit.nodes.entry.phase, cluster.present.order, fit.mask, self._score)
         return Decision(
             pod,
             cluster,
             Outcome.SCHEDULED,
             framework=self._framework,
-            evaluation=evaluation,
+            evaluation=self._evaluation(fit),
             feasible=feasible,
             tied=tied,
             selected=row,

@@ -16,6 +16,7 @@ from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.selectors import Selector, SelectorError
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_classes import PodClasses
 from kschedctl.scheduler.cache.pod_demand import PodDemand
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -23,6 +24,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.runtime import Framework
+from kschedctl.scheduler.plugins.default_selector import gives_same_selectors
 from kschedctl.scheduler.plugins.existing_affinity_terms import ExistingTerms, TermType
 from kschedctl.scheduler.plugins.image_locality import ImageLocality
 from kschedctl.scheduler.plugins.inter_pod_affinity import InterPodAffinity
@@ -33,7 +35,7 @@ from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.scheduler.plugins.resource_fast_path import ResourceFormula
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
 from kschedctl.scheduler.volumes.attachments import may_attach
-from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.uneven_labels import selects_by_name
 
 _MODELED_PLUGINS: Final = (
     NodeResourcesFit,
@@ -99,7 +101,7 @@ class PodRules(Struct):
     soft: list[SpreadRule] = field(default_factory=list)
     other_terms: list[int] = field(default_factory=list)
     term_count: int = 0
-    objects: object = None
+    objects: ObjectStore | None = None
     namespace: Namespace | None = None
     is_large: bool = False
 
@@ -194,7 +196,7 @@ class RuleBook:
             terms.errors
             or terms.required
             or not all(term.namespace_selector.matches_nothing for term, _, _ in own_terms)
-            or is_daemon_set_pod(pod.pod)
+            or selects_by_name(spec)
             or _needs_other_plugins(pod)
         ):
             return None
@@ -219,7 +221,9 @@ class RuleBook:
 
     def _update(self, rules: PodRules, pod: PodRecord, cluster: ClusterState) -> bool:
         """Look up what depends on other objects. Return False if a constraint needs the plugin."""
-        if rules.objects is None or not pod.pod.spec.topology_spread_constraints:
+        if rules.objects is None or not (
+            pod.pod.spec.topology_spread_constraints or gives_same_selectors(rules.objects, cluster.objects)
+        ):
             try:
                 rules.hard = self._spread_rules(pod, cluster, DO_NOT_SCHEDULE)
                 rules.soft = self._spread_rules(pod, cluster, SCHEDULE_ANYWAY)

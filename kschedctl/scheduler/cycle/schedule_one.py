@@ -134,11 +134,7 @@ class Scheduler:
         self, framework: Framework, pod: PodRecord, cluster: ClusterState, post_filter: PostFilterMode
     ) -> Decision:
         """Decide for a pod without a nomination, reusing results from equivalent pods if possible."""
-        if self._cached_cluster is not cluster:
-            self._cached_cluster = cluster
-            self._evaluation_cache = None
-            self._failure_cache = FailureCache()
-            self._ordinary_pods = {}
+        self._cache_for(cluster)
         is_cacheable = post_filter is RUN_POST_FILTER
         failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
         if failure is not None and failure.evaluation is not None:
@@ -149,9 +145,11 @@ class Scheduler:
             if decision := ordinary.select(pod, fit):
                 return decision
         elif not (self._runs_all_filters or self.options.score_single):
-            cache = self._evaluations
-            lookup = cache.evaluate_pinned if is_daemon_set_pod(pod.pod) else cache.lookup
-            evaluation = lookup(framework, pod, cluster)
+            if is_daemon_set_pod(pod.pod):
+                shortcut = ordinary.evaluate if ordinary else None
+                evaluation = self._evaluations.evaluate_pinned(framework, pod, cluster, shortcut)
+            else:
+                evaluation = self._evaluations.lookup(framework, pod, cluster)
         if not isinstance(evaluation, Evaluation):
             pre_filter_phase = evaluation or framework.run_pre_filter_plugins(pod, cluster)
             if is_cacheable:
@@ -168,6 +166,19 @@ class Scheduler:
             self._failure_cache.store(framework, decision)
         return decision
 
+    def _cache_for(self, cluster: ClusterState) -> None:
+        if self._cached_cluster is not cluster:
+            self._cached_cluster = cluster
+            self._evaluation_cache = None
+            self._failure_cache = FailureCache()
+            self._ordinary_pods = {}
+
+    def filter_if_ordinary(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
+        """See `OrdinaryPods.evaluate`. One of the profiles must handle the pod."""
+        self._cache_for(cluster)
+        ordinary = self._ordinary(self._frameworks[pod.pod.spec.scheduler_name], cluster)
+        return ordinary.evaluate(pod) if ordinary else None
+
     def is_known_unschedulable(self, pod: PodRecord, cluster: ClusterState) -> bool:
         """Return whether cached results show that a queued pod fits on no node and has no pod to preempt."""
         if self._cached_cluster is not cluster or pod.pod.spec.pod_group or cluster.node_to_try_first(pod):
@@ -177,7 +188,11 @@ class Scheduler:
         framework = self._frameworks[pod.pod.spec.scheduler_name]
         if not cluster.nodes.count:
             return True
-        return not framework.preempts_pod_groups and self._evaluations.fits_nowhere(framework, pod, cluster)
+        if framework.preempts_pod_groups:
+            return False
+        if evaluation := self.filter_if_ordinary(pod, cluster):
+            return not evaluation.feasible_mask.any()
+        return self._evaluations.fits_nowhere(framework, pod, cluster)
 
     def _ordinary(self, framework: Framework, cluster: ClusterState) -> OrdinaryPods | None:
         """Return the shortcut for ordinary pods, unless the options or the profile rule it out."""

@@ -35,6 +35,11 @@ def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Sel
     return _build_selector(pod, objects, _ServiceSelectors(objects))
 
 
+def gives_same_selectors(old: ObjectStore, new: ObjectStore) -> bool:
+    """Return True only if no object that `default_selector` reads has changed."""
+    return all(new.shares(kind, old) for kind in (Service, ReplicationController, ReplicaSet, StatefulSet))
+
+
 def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _ServiceSelectors) -> Selector:
     labels = pod.labels
     namespace = pod.namespace or "default"

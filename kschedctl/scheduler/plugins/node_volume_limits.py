@@ -85,12 +85,14 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_VolumesToAttach, ...]]:
         """Find the volumes that the pod would attach, per node group. Skip if none can count; never reject."""
+        if not may_attach(pod.pod):
+            return PreFilterResult((), skip=True)
         storage = ClusterStorage.of(cluster)
         node_groups = storage.nodes_by_counted_plugins(portworx_by_annotation=self._portworx_by_annotation)
         state = tuple(
             _volumes_to_attach(pod, storage.catalog, plugins, nodes) for plugins, nodes in node_groups.items()
         )
-        return PreFilterResult(state, skip=not may_attach(pod.pod))
+        return PreFilterResult(state)
 
     def filter(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a driver would exceed its attach limit."""

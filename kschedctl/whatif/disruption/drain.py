@@ -178,7 +178,7 @@ class DrainSimulation(SimulationResult):
     @property
     def pdb_blocked_pods(self) -> list[PodOnDrainedNode]:
         """The pods that PDBs never allow to be evicted."""
-        return [pod for pod in self.pods if (pod.is_evictable or pod.blocking_pdbs) and not (pod.wave or pod.refusal)]
+        return [pod for pod in self.pods if not (pod.wave or pod.refusal) and (pod.is_evictable or pod.blocking_pdbs)]
 
     @property
     def refused_workloads(self) -> dict[WorkloadKey, DrainRefusal]:

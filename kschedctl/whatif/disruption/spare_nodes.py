@@ -45,6 +45,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
 from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.whatif.disruption.crowding import Crowding, FeasibleNodes
@@ -215,7 +216,7 @@ class SpareNodes:
                 return False
             for other in old:
                 cluster.remove(other.id)
-            feasible = _feasible_nodes(framework, record, cluster)
+            feasible = _feasible_nodes(framework, record, session)
             fits_on_all = feasible is not None and feasible.domains is None and bool(feasible.mask[rows].all())
             return fits_on_all and self._can_be_scored(framework, record)
 
@@ -423,7 +424,7 @@ class SpareNodes:
             return None
         with session.cluster.fork():
             record = session.cluster.add_pod(pod)
-            feasible = _feasible_nodes(framework, record, session.cluster)
+            feasible = _feasible_nodes(framework, record, session)
             return feasible if feasible and feasible.count and self._can_be_scored(framework, record) else None
 
     def _can_be_scored(self, framework: Framework, pod: PodRecord) -> bool:
@@ -466,10 +467,13 @@ def _ignores_revisions(spec: PodSpec) -> bool:
     )
 
 
-def _feasible_nodes(framework: Framework, pod: PodRecord, cluster: ClusterState) -> FeasibleNodes | None:
+def _feasible_nodes(framework: Framework, pod: PodRecord, session: Session) -> FeasibleNodes | None:
     """Return the nodes that pass all filters but spreading, or None if the proofs do not apply to a pod."""
+    cluster = session.cluster
     if pod.pod_class.terms.required or not _affects_one_node(pod, cluster) or framework.pre_enqueue(pod, cluster):
         return None
+    if evaluation := session.scheduler.filter_if_ordinary(pod, cluster):
+        return FeasibleNodes(pod.pod_class, evaluation.feasible_mask)
     phase = framework.run_pre_filter_plugins(pod, cluster)
     spreads: Sequence[spread_counts.HardConstraintCounts] = phase.states.get(spread_counts.PLUGIN_NAME) or ()
     if phase.status is not None or phase.nodes is not None or len(spreads) > 1:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from copy import copy
 from functools import partial
 
@@ -17,6 +18,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
+from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
@@ -90,9 +92,11 @@ class UpgradeSimulation(DrainSimulation):
         self.recovers_after_step = False
         self.exhausted_pdbs = [] if options.disable_eviction else _exhausted_pdbs(self.api_state, pools)
         self._already_pending_workloads = {tracked_pod.workload for tracked_pod in self._already_pending_pods}
-        for pool in pools:
-            if not self._upgrade(pool, first_zone):
-                break
+        # Another loop inspects each failure at once, and may keep its rows, which must then be those of real nodes.
+        with simulator.informer.removing_many_nodes() if simulator.make_loop is InFlightLoop else nullcontext():
+            for pool in pools:
+                if not self._upgrade(pool, first_zone):
+                    break
         self._finish(spec, base_session)
         self.duration = max(upgrade_step.seconds for upgrade_step in self.steps)
 

@@ -77,6 +77,16 @@ def named(data, name, **spec):
     return data | {"metadata": data["metadata"] | {"name": name}, "spec": data["spec"] | spec}
 
 
+def daemon_pod(data, node_name):
+    pin = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node_name]}]}
+    affinity = (data["spec"].get("affinity") or {}) | {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [pin]}}}
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "1", "controller": True}
+    return data | {
+        "metadata": data["metadata"] | {"ownerReferences": [owner]},
+        "spec": data["spec"] | {"affinity": affinity},
+    }
+
+
 def service(app, selected):
     metadata = {"name": app, "namespace": "default"}
     return {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"selector": {"app": selected}}}
@@ -116,7 +126,8 @@ def play(seed):
     marks = []
     for step in range(50):
         number = rng.randrange(10)
-        steps = {"schedule": 70, "remove": 10, "mark": 5, "undo": 5, "nodes": 1, "lose": 2, "cordon": 2, "object": 5}
+        steps = {"schedule": 70, "remove": 10, "mark": 5, "undo": 5, "nodes": 3, "lose": 2, "cordon": 2, "object": 5}
+        steps["daemon"] = 8
         match rng.choices(list(steps), list(steps.values()))[0]:
             case "remove" if running := twins.running:
                 gone = rng.choice(running)
@@ -135,6 +146,8 @@ def play(seed):
             case "object":
                 changed = made(rng.choice([service("web", rng.choice(APPS)), namespace("default", rng.choice("12"))]))
                 twins.each(lambda s, new=changed: s.set_objects(s.cluster.objects.with_object(new)))
+            case "daemon":
+                twins.schedule(daemon_pod(named(rng.choice(kinds), f"p{step}"), f"n{number}"))
             case _:
                 twins.schedule(named(rng.choice(kinds) if rng.random() < 0.9 else random_pod(rng), f"p{step}"))
     return twins.outcomes
