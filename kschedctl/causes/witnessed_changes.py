@@ -11,7 +11,7 @@ simulation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from msgspec import UNSET
@@ -25,6 +25,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
@@ -55,10 +56,14 @@ class NodeChanges:
     def __init__(self, witnesses: Witnesses) -> None:
         self._witnesses = witnesses
         self._store = witnesses.store
+        self._by_node_rules: dict[Hashable, dict[_NodeChange, list[Node]]] = {}
 
     def suspects(self, spec: PodSpec, running: Sequence[Pod]) -> Iterator[Suspect]:
         """Yield edits that undo the node changes that reject a pod `spec`. `running` are its workload's pods."""
-        for change, nodes in self._nodes_by_change(spec).items():
+        rules = tuple((spec.node_selector or {}).items()), required_node_affinity(spec), spec.tolerations
+        if rules not in self._by_node_rules:  # the workloads of a pool mostly share them
+            self._by_node_rules[rules] = self._nodes_by_change(spec)
+        for change, nodes in self._by_node_rules[rules].items():
             taint = change.taint
             if taint is None:
                 yield from self._restore_label(change.key, change.old_value, nodes)
