@@ -14,6 +14,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
 from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
@@ -175,6 +176,7 @@ def capacity(
                 **changes.simulation(change_args, manifest_paths, candidates.namespace),
                 growing_namespace=explicit_namespace(candidates.namespace),
                 fail_mode=changes.fail_mode or FailMode.GONE,
+                allows_estimates=report.output is Format.TABLE,  # it shows only the overall growth
             )
             capacity_report = capacity_overview(loaded, question, observer=observer)
         else:

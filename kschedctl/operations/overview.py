@@ -58,10 +58,12 @@ class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):
     Attributes:
         growing_namespace: The only namespace whose workloads grow, or None for all.
         fail_mode: What happens to the nodes that fail.
+        allows_estimates: Let the growth of single pools be an estimate. The overall figure is always confirmed.
     """
 
     growing_namespace: str | None = None
     fail_mode: FailMode = FailMode.GONE
+    allows_estimates: bool = False
 
 
 _DEFAULT_QUESTION: Final = OverviewQuestion()
@@ -110,7 +112,14 @@ def _overview(
     losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
     growing = {workload.key for workload in search.workloads}
     surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}
-    growth, by_pool = search.run(pools, surviving, check_new_pods, observer, only_first_step=tests_fix)
+    growth, by_pool = search.run(
+        pools,
+        surviving,
+        check_new_pods,
+        observer,
+        only_first_step=tests_fix,
+        estimates_pools=question.allows_estimates,
+    )
     usable_nodes = UsableNodes(simulator, pools)
     stores = stores_without_disks(simulator.api_state, max(growth.percent, 1) if growth else 1, selection)
     if cluster.session.has_autoscaler and not cluster.autoscales:

@@ -128,7 +128,7 @@ class PoolLosses:
 
     def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
         loss = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode)
-        with self._simulator.fork() as fork:
+        with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork:
             api_state = fork.api_state
             api_state.order = EventOrder(seed)
             api_state.template_daemon_pods = self._daemon_pods

@@ -160,11 +160,13 @@ class GrowthSearch(Generic[T]):
         observer: Observer = SILENT,
         *,
         only_first_step: bool = False,
+        estimates_pools: bool = False,
     ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
         """Return the growth of all workloads, and by pool.
 
         The `surviving` pools are known to survive a node loss today. `check` gets the trials that may rest on
         assumptions. `only_first_step` shows just whether any growth fits, which is enough to verify a fix.
+        `estimates_pools` confirms only the overall figure, unless a pool stops all growth or autoscalers act.
         """
         if only_first_step:
             self._max_percent = _STEP
@@ -184,6 +186,11 @@ class GrowthSearch(Generic[T]):
         self._estimate([everything, *scopes.values(), *losses.values()], pools, check)
         overall = self._confirm(everything, self._first_leap, is_required=True)
         overall = replace(overall, new_nodes=self._new_nodes_by_pod_count[self._added_pods(overall.percent)])
+        if estimates_pools and overall.percent > 0 and not self._session.autoscaling.enabled:
+            return overall, {
+                name: PoolGrowth(self._estimates[scope], self._estimates[losses[name]], self._full_pools.get(name))
+                for name, scope in scopes.items()
+            }
         # The figures of a pool whose requests mostly stay are not worth more simulations.
         mostly_fixed = {pool.name for pool in pools if pool.share_of(everything.workloads) < MIN_GROWING_SHARE}
         today = {}
