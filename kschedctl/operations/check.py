@@ -12,7 +12,7 @@ The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence, Set
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -53,9 +53,6 @@ from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.simulate import simulate
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
-
-if TYPE_CHECKING:
-    pass
 
 _MAX_LINKS: Final = 4
 _QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
@@ -100,7 +97,14 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     return _check(cluster, question, list(DisruptionKind), observer)
 
 
-def _check(cluster: Cluster, question: CheckQuestion, kinds: Sequence[DisruptionKind], observer: Observer) -> Check:
+def _check(
+    cluster: Cluster,
+    question: CheckQuestion,
+    kinds: Sequence[DisruptionKind],
+    observer: Observer,
+    *,
+    only_verdict: bool = False,
+) -> Check:
     cluster.require_nodes()
     cluster = cluster.with_autoscaling() if cluster.session.has_autoscaler else cluster
     selector = Selector(parse_selector(question.selector) if question.selector else ())
@@ -129,7 +133,16 @@ def _check(cluster: Cluster, question: CheckQuestion, kinds: Sequence[Disruption
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
     header = prepared.checked(prepared.settled(settled))  # before the trials add their own assumptions
-    rows = _ranked_risks(risks, kinds, shortfalls, stuck, question, observer)
+    found_risks = []
+    for risk in risks.find(kinds, observer):
+        found_risks.append(risk)
+        if (
+            only_verdict
+            and not risk.is_expected
+            and _risk_report(risk, risks, question, SILENT).fails(question.fail_on)
+        ):
+            break
+    rows = _ranked_risks(risks, found_risks, shortfalls, stuck, question, observer)
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     report = _check_report(header, risks, question, shortfalls, rows, groups)
     failing = _failing_risks(report, rows)
@@ -147,9 +160,10 @@ def _check(cluster: Cluster, question: CheckQuestion, kinds: Sequence[Disruption
     from kschedctl.operations.apply_changes import with_changes_applied  # a healthy cluster needs neither
     from kschedctl.operations.check_fixes import with_fixes
 
-    def check_with(changes: Sequence[Change], tried: Sequence[DisruptionKind]) -> Check:
+    def check_with(changes: Sequence[Change], tried: Sequence[DisruptionKind], *, only_verdict: bool = False) -> Check:
         changed = with_changes_applied(risks.cluster, changes)
-        return _check(changed.with_options(replace(changed.options, fixes=False)), question, tried, SILENT)
+        changed = changed.with_options(replace(changed.options, fixes=False))
+        return _check(changed, question, tried, SILENT, only_verdict=only_verdict)
 
     observer.progress("Searching for fixes", 0, None)
     with fix_errors():
@@ -181,15 +195,14 @@ def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Se
 
 def _ranked_risks(
     risks: ClusterRisks,
-    kinds: Sequence[DisruptionKind],
+    in_trials: Sequence[FoundRisk],
     shortfalls: Sequence[Explanation],
     stuck: StuckWorkloads,
     question: CheckQuestion,
     observer: Observer,
 ) -> list[_RiskRow]:
-    """Simulate the disruptions, and return the risks with their root causes, the worst first."""
-    found_risks = list(risks.find(kinds, observer))
-    found_risks += _shortfall_risks(shortfalls, found_risks, stuck)
+    """Return the risks of the trials and of today's shortfalls with their root causes, the worst first."""
+    found_risks = [*in_trials, *_shortfall_risks(shortfalls, in_trials, stuck)]
     rows = ((_risk_report(risk, risks, question, observer), risk) for risk in _traced(found_risks, risks))
     return sorted(rows, key=_rank)
 
@@ -222,6 +235,7 @@ def _check_report(
         groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
         pools=list(pool_reports(risks.settled.session.cluster)),
         scale_ups=list(scale_up_reports(risks.search.scale_ups.new_nodes)),
+        fewer_orders=risks.search.with_fewer_orders,
     )
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec.structs import replace
 
@@ -32,8 +32,14 @@ _MAX_SMALL_CLUSTER_PODS: Final = 3000
 _FIXED_GROUPS: Final = 8
 _FIXED_GROUPS_IF_LARGE: Final = 3
 
-CheckWith = Callable[[Sequence[Change], Sequence[DisruptionKind]], Check]
-"""Runs the check again with some changes and some kinds of disruption, and searches for no fixes."""
+
+class CheckWith(Protocol):
+    """Runs the check again, and searches for no fixes."""
+
+    def __call__(
+        self, changes: Sequence[Change], tried: Sequence[DisruptionKind], *, only_verdict: bool = False
+    ) -> Check:
+        """Try some kinds of disruption after some changes. With `only_verdict`, stop at the first that fails."""
 
 
 def with_fixes(
@@ -103,9 +109,13 @@ def _combined_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]], check_
     # The worst that a drain can do is to block maintenance.
     counts_drains = RiskEffect.BLOCKS_MAINTENANCE.rank <= report.fail_on.rank
     kinds = [kind for kind in DisruptionKind if counts_drains or kind is not DisruptionKind.DRAIN]
+    # A kind in which a risk has no fix is the likeliest to fail again. Later risks build on the first two kinds.
+    fixed_groups = {index for index, fixes in enumerate(fixes_by_group) if fixes}
+    unfixed = {risk.event for risk in report.failing if risk.group not in fixed_groups}
+    kinds.sort(key=lambda kind: kind not in (DisruptionKind.NOW, DisruptionKind.POD_DELETION, *unfixed))
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
-        after = check_with(changes, kinds)
+        after = check_with(changes, kinds, only_verdict=True)
         has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
         return FixOutcome(is_blocked=after.verdict == "no", depends_on_order=has_race)
 

@@ -69,6 +69,10 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
         """The workload's name in reports."""
         return workload_title(self.workload)
 
+    def fails(self, fail_on: RiskEffect) -> bool:
+        """Return whether it makes the verdict no."""
+        return self.effect.rank <= fail_on.rank and self.is_open and self.likelihood != "possible"
+
     @property
     def is_open(self) -> bool:
         """Whether it is neither expected, accepted nor known."""
@@ -130,12 +134,14 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     pools: Annotated[list[PoolReserve], doc("The headroom of each pool.")]
     scale_ups: Annotated[list[NeededScaleUp], doc("The events in which an autoscaler adds nodes.")] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    fewer_orders: Annotated[
+        list[DisruptionKind], doc("The events with too many pods to repeat every tight one without `--orders`.")
+    ] = []
 
     @property
     def failing(self) -> list[WorkloadRisk]:
         """The risks that make the verdict no."""
-        severe = (risk for risk in self.risks if risk.effect.rank <= self.fail_on.rank)
-        return [risk for risk in severe if risk.is_open and risk.likelihood != "possible"]
+        return [risk for risk in self.risks if risk.fails(self.fail_on)]
 
     @property
     def main_risks(self) -> list[WorkloadRisk]:

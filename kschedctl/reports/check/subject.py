@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.phrases import as_sentence, join_with_or
 from kschedctl.reports.cause.settings import with_evidence
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk
@@ -54,6 +54,9 @@ def _subject(report: Check) -> ScreenSubject:
         warnings.append(as_sentence(risk))
     if not report.failing and (scale_ups := sentences.scale_up_sentence(report)):
         warnings.append(scale_ups)
+    if report.fewer_orders and not report.failing:
+        events = join_with_or([kind.replace("-", " ") for kind in report.fewer_orders])
+        warnings.append(f"At this size, not every {events} is tried in several orders of events (add --orders 7).")
     by_design = "" if report.main_risks else sentences.down_by_design_sentence(report)
     return ScreenSubject(
         evidence=[by_design] if by_design else [],

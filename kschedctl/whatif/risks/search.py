@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from functools import cached_property, partial
 from math import inf
@@ -168,14 +168,19 @@ class RiskSearch(Generic[T]):
         self.objections: list[AdmissionResponse] = []
         """What admission has said against the restarts so far."""
         self.scale_ups = TrialScaleUps()
+        self.with_fewer_orders: list[DisruptionKind] = []
+        """The kinds so far with too many pods to repeat every tight trial."""
 
     def impacts(self, kind: DisruptionKind, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
         self._spare_cycles = _CYCLES_FOR_REPEATS
+        pod_counts: Iterable[int] = ()
         if kind is DisruptionKind.NOW:
             yield from self._trial(Disruption(kind))
         elif kind in (DisruptionKind.POD_DELETION, DisruptionKind.ROLLOUT):
             keys = list(self.running)
+            if kind is DisruptionKind.ROLLOUT:
+                pod_counts = (len(pods) for key, pods in self.running.items() if key.kind != "DaemonSet")
             yield from self._shared(f"{kind} trials", partial(self.restart, kind), keys, observer)
         else:
             domains = self._domains(kind)
@@ -186,6 +191,10 @@ class RiskSearch(Generic[T]):
                 disruptions,
                 observer,
             )
+            pods_on = self._simulator.api_state.pods_on
+            pod_counts = (sum(not is_daemon_set_pod(pod) for pod in pods_on(nodes)) for nodes in domains.values())
+        if not self._orders and (not self._can_repeat or max(pod_counts, default=0) > _MAX_REPEATED_PODS):
+            self.with_fewer_orders.append(kind)
 
     def _shared(
         self, title: str, run: Callable[[_Item], list[RiskImpact[T]]], items: Sequence[_Item], observer: Observer
