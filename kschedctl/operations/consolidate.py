@@ -209,8 +209,7 @@ class _ShrinkPlanner:
     def _tolerance_to_keep(self) -> FailureTolerance | None:
         """What a safe plan must survive, or None if no such plan is sought."""
         minimum = self.minimum
-        is_wanted = self._question.survive_as_today or not is_too_large(minimum.today)
-        if self.requirements.survival.is_required or not is_wanted:
+        if self.requirements.survival.is_required:
             return None
         pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
         nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
@@ -286,7 +285,6 @@ class _ShrinkPlanner:
         report = replace(
             report,
             no_longer_survives=list(_lost_tolerances(result, self._present_losses)),
-            failures_compared=not is_too_large(result.simulation),
             on_one_node=_workloads_on_one_node(result),
             safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
         )
@@ -434,7 +432,7 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
 
 def _lost_tolerances(result: ConsolidationResult, present: PresentLosses) -> Iterator[LostTolerance]:
     """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
-    if not result.removals or is_too_large(result.simulation):
+    if not result.removals:
         return
     after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
     for unit in (FailureUnit.ZONES, FailureUnit.NODES):

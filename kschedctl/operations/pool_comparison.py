@@ -33,6 +33,8 @@ def compared_option(result: TypeResult, search: ReplacementSearch) -> PoolOption
     limited_by = ""
     if result.limit:
         limited_by = _limit_name(result.limit, "failure" if search.survival.zones else "node loss")
+    elif result.is_by_requests:
+        limited_by = "requests only (see -o json)"
     elif search.options.request.count is None:
         limited_by = _floor_name(result, search)
     return PoolOption(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from functools import cached_property
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -67,6 +68,9 @@ from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+
+_MAX_PODS_TO_SIZE_ALL_TYPES: Final = 1000
+"""With more pods, each move takes seconds, and the count of a type takes about eight."""
 
 
 class PoolRequirements(Struct, frozen=True, kw_only=True):
@@ -152,7 +156,14 @@ class _PoolPlanner:
         """Return a finished search and its results, the best first."""
         if survival.nodes:
             survival = replace(survival, elsewhere=frozenset().union(*self._failing_pools.values()))
-        search = ReplacementSearch(self._options, survival, self._requirements.max_cost, keeps_today=is_safe_plan)
+        is_large_pool = len(self._options.before.api_state.pods_on(self._changed_nodes)) > _MAX_PODS_TO_SIZE_ALL_TYPES
+        search = ReplacementSearch(
+            self._options,
+            survival,
+            self._requirements.max_cost,
+            keeps_today=is_safe_plan,
+            sizes_dearer_types=not (is_large_pool and self._requirements.allows_estimates),
+        )
         verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
         results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)
         if self._requirements.max_cost is not None and results[0].cost is None:
@@ -367,7 +378,10 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance, present: 
     if check.move_problem is not None:
         return
     if is_too_large(check.result):
-        yield "Node and zone failures were not compared in a cluster of this size (see --survive)"
+        if not survival.nodes:
+            yield "Node failures were not compared in a cluster of this size (add --survive today)"
+        if not survival.zones:
+            yield "Zone failures were not tried in a cluster of this size (add --survive zones=1)"
         return
     after = check.result.simulator
     required = {FailureUnit.NODES: survival.nodes, FailureUnit.ZONES: survival.zones}

@@ -10,7 +10,7 @@ from msgspec import Struct
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.scheduler.cache.arrays import Floats
+from kschedctl.scheduler.cache.arrays import Floats, Mask
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.replacement import replacement_pod, running_pod
@@ -27,11 +27,13 @@ class KeptNodesBound(Struct, frozen=True):
         cost: A lower bound on the cost of the removable nodes that must stay.
         keep_counts: Groups of equivalent node rows, each with the number to keep.
         coverage_by_row: The `PackingProblem.coverage` of each removable node, by row.
+        usable_nodes: bool (N,), by pod template, the nodes that its pods could use if those were empty.
     """
 
     cost: float
     keep_counts: list[tuple[list[int], int]]
     coverage_by_row: Mapping[int, Floats] = {}
+    usable_nodes: Mapping[int, Mask] = {}
 
 
 def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) -> KeptNodesBound | None:
@@ -88,7 +90,10 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         row: coverage for rows, coverage in zip(equivalent_rows, problem.coverage().T, strict=True) for row in rows
     }
     return KeptNodesBound(
-        cost_bound.cost, list(zip(equivalent_rows, cost_bound.nodes.tolist(), strict=True)), coverage_by_row
+        cost_bound.cost,
+        list(zip(equivalent_rows, cost_bound.nodes.tolist(), strict=True)),
+        coverage_by_row,
+        {pod.pod_class.template: mask for pod, mask in zip(class_samples, class_fits_node, strict=True)},
     )
 
 

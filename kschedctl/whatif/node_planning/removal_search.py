@@ -11,6 +11,7 @@ import numpy as np
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.observer import Observer
 from kschedctl.products.pod_controllers import belongs_to_node
+from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.resource_index import CPU
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
@@ -27,6 +28,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
 
+SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 _PRICE_EPSILON: Final = 1e-9
 _SOLVER_TOLERANCE: Final = 1e-5
 _INITIAL_BATCH_SIZE: Final = 6
@@ -136,7 +138,7 @@ class RemovalSearch:
 
     def _keep_reason(self, fork: Simulator, node_name: str) -> KeepReason:
         is_needed = not self._has_capacity_without([node_name]) or (
-            self._has_bounds and _lacks_capacity(fork, node_name, [node_name])
+            self._has_bounds and _lacks_capacity(fork, node_name, [node_name], {})
         )
         tracked_pods = _evict_all_pods(fork, node_name, until_pending=is_needed)
         pending_pods = [pod for pod in tracked_pods if not pod.placed]
@@ -156,7 +158,7 @@ class RemovalSearch:
             return failure_reason(fatal_failure)
         if restart := self._broken_restart(fork, [node_name]):
             return restart_reason(restart)
-        return KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
+        return SEARCH_LIMIT_REACHED
 
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
@@ -234,7 +236,8 @@ class RemovalSearch:
     ) -> bool:
         """Empty the last node of `removed_nodes`, and keep the result if all requirements still hold."""
         leaving_nodes = {*cordoned_nodes, *removed_nodes}
-        if self._has_bounds and _lacks_capacity(removal_fork, removed_nodes[-1], leaving_nodes):
+        usable_nodes = self.lower_bound.usable_nodes if self.lower_bound else {}
+        if self._has_bounds and _lacks_capacity(removal_fork, removed_nodes[-1], leaving_nodes, usable_nodes):
             return False
         with removal_fork.fork() as forked_simulator:
             tracked_pods = _evict_all_pods(forked_simulator, removed_nodes[-1])
@@ -384,8 +387,13 @@ def is_close_to_bound(removed_count: int, remaining_cost: float, lower_bound: fl
     )
 
 
-def _lacks_capacity(simulator: Simulator, node: str, leaving_nodes: Collection[str]) -> bool:
-    """Return whether the free capacity of the other nodes rules out moving a node's pods, which saves a simulation."""
+def _lacks_capacity(
+    simulator: Simulator, node: str, leaving_nodes: Collection[str], usable_nodes: Mapping[int, Mask]
+) -> bool:
+    """Return whether the free capacity of the other nodes rules out moving a node's pods, which saves a simulation.
+
+    With `usable_nodes`, by pod template, the spare capacity of one pool does not hide that another is full.
+    """
     cluster = simulator.session.cluster
     row_of = cluster.nodes.row_of
     on_node = (cluster.pods.records[pod] for pod in cluster.usage.pods[row_of[node]])
@@ -398,7 +406,14 @@ def _lacks_capacity(simulator: Simulator, node: str, leaving_nodes: Collection[s
         return False  # preemption may free more
     free_capacity = free_capacity_per_node(cluster)
     free_capacity[[row_of[name] for name in leaving_nodes]] = 0
-    return cannot_fit(request_matrix(cluster, pod_records), free_capacity)
+    requests = request_matrix(cluster, pod_records)
+    all_nodes = np.ones(len(free_capacity), bool)
+    masks = [usable_nodes.get(record.pod_class.template, all_nodes) for record in pod_records]
+    for nodes in {mask.tobytes(): mask for mask in (*masks, all_nodes)}.values():
+        confined = [index for index, mask in enumerate(masks) if not (mask > nodes).any()]
+        if cannot_fit(requests[confined], free_capacity[nodes]):
+            return True
+    return False
 
 
 def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = False) -> list[TrackedPod]:

@@ -6,6 +6,7 @@ there, it gets another node and competes again. The search ends when a verified 
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable
 from functools import lru_cache, partial
@@ -13,6 +14,7 @@ from math import inf
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
@@ -44,6 +46,7 @@ class TypeResult(Struct, frozen=True):
         limit: What fails with this count, or else with one node fewer. None if that was not tried.
         doubt: What a pass depends on. Empty if it is firm.
         is_verified: Whether it was tried in all orders of events. Otherwise, its count is an estimate.
+        is_by_requests: Whether its count is arithmetic, because it has failed at the price of the best type.
     """
 
     change: ReplacePool
@@ -53,6 +56,7 @@ class TypeResult(Struct, frozen=True):
     limit: PoolProblem | None
     doubt: str
     is_verified: bool = False
+    is_by_requests: bool = False
 
     @property
     def count(self) -> int:
@@ -65,6 +69,7 @@ class ReplacementSearch:
 
     Attributes:
         keeps_today: Whether `survival` stands for today's safety, which a swap keeps by itself.
+        sizes_dearer_types: Whether to search for the count of a type that cannot be the best.
         skipped: The types that were not compared.
         check: Returns the check of a type's name and a count.
     """
@@ -76,7 +81,9 @@ class ReplacementSearch:
         max_cost: float | None = None,
         *,
         keeps_today: bool = False,
+        sizes_dearer_types: bool = True,
     ) -> None:
+        self.sizes_dearer_types = sizes_dearer_types
         self.keeps_today = keeps_today
         self.options = options
         self.survival = survival
@@ -112,11 +119,14 @@ class ReplacementSearch:
         if request.count is not None:
             return [self._result(request.node_type, request.count, None, in_all_orders=True)]
         results = self.estimates(max_trials, observer, verifies_all=verifies_all)
+        self._verify_best(results, observer)
+        return results
+
+    def _verify_best(self, results: list[TypeResult], observer: Observer) -> None:
         while not results[0].is_verified:
             observer.progress("node types verified", sum(result.is_verified for result in results), len(results))
             results[0] = self._verify(results[0])
             results.sort(key=self._rank)
-        return results
 
     def estimates(
         self, max_trials: int, observer: Observer, *, only_best: bool = False, verifies_all: bool = False
@@ -140,7 +150,11 @@ class ReplacementSearch:
             observer.progress("node types", index, len(candidates))
             is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
-                results.append(self._estimate(pool_type))
+                outpriced = None
+                if results and not self.sizes_dearer_types:
+                    self._verify_best(results, observer)  # its price may still rise
+                    outpriced = self._outpriced(pool_type, results[0])
+                results.append(outpriced or self._estimate(pool_type))
                 while verifies_all and not results[-1].is_verified:
                     results[-1] = self._verify(results[-1])
                 results.sort(key=self._rank)
@@ -175,6 +189,24 @@ class ReplacementSearch:
         count = self._first_guess(pool_type) if is_guess else self.options.least_count(pool_type)
         is_cheaper = self.options.expense(pool_type, count) < self.options.expense(best.pool_type, best.count)
         return is_cheaper and not self.options.changes_architecture(pool_type)
+
+    def _outpriced(self, pool_type: PoolType, best: TypeResult) -> TypeResult | None:
+        """Size a type by requests if it fails with as many nodes as the price of the `best` one buys."""
+        options = self.options
+        if not best.fits or best.doubt or options.is_too_small(pool_type):
+            return None
+        counts = range(1, options.max_count(pool_type) + 1)
+        budget = options.expense(best.pool_type, best.count)
+        affordable = bisect_right(counts, budget, key=partial(options.expense, pool_type))
+        if affordable == len(counts):
+            return None
+        if (
+            affordable >= options.least_count(pool_type)
+            and not self.check(pool_type.name, affordable).low.capacity_problem
+        ):
+            return None
+        count = max(affordable + 1, self._first_guess(pool_type, self._overhead))
+        return replace(self._assumed_to_fit(pool_type, count, None), is_by_requests=True)
 
     def _estimate(self, pool_type: PoolType) -> TypeResult:
         """Find the fewest nodes that leave no doubt in one order. Few types need the general search for that."""

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.whatif.scenarios import margins
 from tests.support import manifests as m
 from tests.support.cases import Case, labeled, patched
 from tests.support.check_clusters import NODES, app
@@ -42,6 +43,12 @@ def test_report_has_the_minimum_and_the_safe_plan_has_its_own_key(ask):
     safe = report["safePlan"]
     assert (pool_size(report), pool_size(safe), pool_size(ask("--survive today").report)) == (2, 3, 3)
     assert (safe["safety"]["minimum"]["nodes"], names(safe["safety"]["minimum"]["exposed"])) == (2, ["web"])
+
+
+def test_large_cluster_gets_the_same_safe_shrink(monkeypatch):
+    report = shrunk().report
+    monkeypatch.setattr(margins, "MAX_PODS", 0)
+    assert shrunk().report == report
 
 
 @both_plans
