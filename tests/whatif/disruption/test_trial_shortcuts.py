@@ -1,7 +1,5 @@
 """Inert pods, remembered templates, proofs of restarts and other processes change no result of a trial."""
 
-import random
-
 import pytest
 from msgspec.structs import replace
 
@@ -23,61 +21,15 @@ from tests.support import manifests as m
 from tests.support.builders import session
 from tests.support.cases import labeled, parsed
 from tests.support.check_clusters import app, running
+from tests.support.tight_clusters import PENDING, tight_cluster
 
-ZONES = {"n0": "a", "n1": "b", "n2": "c", "n3": "a", "n4": "b"}
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 12))]
-TOLERATES = {"tolerations": [{"operator": "Exists"}]}
-PENDING = {
-    "too-large": (9000, {}),
-    "mistyped": (100, {"nodeSelector": {"pool": "genral"}}),
-    "no-toleration": (100, {"nodeSelector": {"pool": "batch"}}),
-    "waits-for-capacity": (3900, {}),
-}
 
 
 def settled(objects):
     loaded = session(parsed(*objects), score_single=False)
     loaded = loaded.with_autoscaling(replace(loaded.autoscaling, enabled=True))
     return simulate(loaded, loaded.scheduler.options, SimulationSpec()).simulator
-
-
-def by_zone(kind, name):
-    term = {"labelSelector": m.selector(name), "topologyKey": m.ZONE, "namespaces": [m.NAMESPACE, "kube-system"]}
-    return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
-
-
-def random_cluster(seed):
-    rng = random.Random(seed)
-    objects = [
-        m.storage_class(),
-        ca.status(ca.group(ca.asg("main"), 5, rng.choice([5, 6, 9])), ca.group(ca.asg("batch"))),
-    ]
-    objects += [labeled(m.node(name, zone), {ca.EKS_POOL: "main"}) for name, zone in ZONES.items()]
-    objects.append(labeled(m.node("dedicated", tainted=True), {ca.EKS_POOL: "batch"}))
-    agent = m.workload(
-        "DaemonSet", "agent", m.pod_spec(300, **TOLERATES), rng.choice([m.NAMESPACE, *["kube-system"] * 3])
-    )
-    objects += running(agent, *ZONES, "dedicated")
-    free = dict.fromkeys(ZONES, 3700)
-    for name in (f"app{index}" for index in range(6)):
-        cpu = rng.choice([200, 500, 1300, 2100])
-        hosts = []
-        for host in rng.choices(list(ZONES), k=rng.randint(2, 6)):
-            if free[host] >= cpu:
-                free[host] -= cpu
-                hosts.append(host)
-        rules = [{}, {}, TOLERATES, m.one_per_node(name), m.zone_spread(name), m.zone_spread(name, minDomains=3)]
-        rare = [by_zone("podAntiAffinity", other) for other in (name, "app0", "agent")]
-        rare += [by_zone("podAffinity", "app0"), m.zone_spread("agent"), m.zone_spread(name, topologyKey=m.HOSTNAME)]
-        spec = m.pod_spec(cpu, **rng.choice(rules * 3 + rare))
-        is_store = rng.random() < 0.25
-        workload = (
-            m.stateful_set(name, len(hosts), spec, zonal=True) if is_store else m.deployment(name, len(hosts), spec)
-        )
-        objects += running(workload, *hosts, zones=ZONES)
-    for name, (cpu, fields) in list(PENDING.items())[: rng.choice([3, 3, 4])]:
-        objects += app(name, "", cpu=cpu, pod=fields)
-    return objects
 
 
 def outcomes(simulator, without=()):
@@ -94,7 +46,7 @@ def outcomes(simulator, without=()):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_trials_are_the_same_without_inert_pods(seed):
-    simulator = settled(random_cluster(seed))
+    simulator = settled(tight_cluster(seed))
     inert = inert_pods(simulator)
     assert inert == {(m.NAMESPACE, f"{name}-5d4f-0") for name in list(PENDING)[:3]}
     assert outcomes(simulator, inert) == outcomes(simulator)
@@ -118,7 +70,7 @@ def test_pod_of_a_workload_that_trials_restart_is_not_inert():
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_remembered_templates_give_the_same_nodes_and_reasons(seed, monkeypatch):
-    simulator = settled(random_cluster(seed))
+    simulator = settled(tight_cluster(seed))
     remembered = outcomes(simulator)
     monkeypatch.setattr(cluster_autoscaler, "_template_memory", lambda *_: None)
     assert outcomes(simulator) == remembered
@@ -153,7 +105,7 @@ def proven_restarts(simulator):
 def test_proven_restarts_pass_without_new_nodes():
     count = 0
     for seed in range(30):
-        simulator = settled(random_cluster(seed))
+        simulator = settled(tight_cluster(seed))
         for restart in list(proven_restarts(simulator)):
             count += 1
             simulator.api_state.order = EventOrder(count % 4)
@@ -168,7 +120,7 @@ def test_other_processes_find_the_same_risks_and_scale_ups(seed, budget, monkeyp
     monkeypatch.setattr(search, "_CYCLES_FOR_REPEATS", budget)
     results = []
     for jobs in (1, 2):
-        simulator = settled(random_cluster(seed))
+        simulator = settled(tight_cluster(seed))
         scheduler = simulator.session.scheduler
         scheduler.options = replace(scheduler.options, jobs=jobs)
         workloads = search.pods_by_workload(simulator.api_state)
@@ -182,7 +134,7 @@ def test_other_processes_find_the_same_risks_and_scale_ups(seed, budget, monkeyp
 
 @pytest.mark.parametrize("seed", SEEDS[:6])
 def test_rejections_by_group_of_nodes_equal_those_of_each_node(seed):
-    with Disruption(DisruptionKind.ZONE_LOSS, ("a",)).trial(settled(random_cluster(seed))) as result:
+    with Disruption(DisruptionKind.ZONE_LOSS, ("a",)).trial(settled(tight_cluster(seed))) as result:
         for pod in (pod for pod in result.tasks if pod.pending):
             decision = with_every_failure(result.session.scheduler.decide(pod.record, result.session.cluster))
             states = decision.pre_filter_phase.states

@@ -1,0 +1,147 @@
+"""A command gives the same report with and without each of its shortcuts."""
+
+import random
+from contextlib import nullcontext
+from importlib import import_module
+
+import pytest
+from msgspec.structs import replace
+
+from kschedctl import Cluster, OverviewQuestion, capacity_overview
+from kschedctl.causes.witnessed_changes import NodeChanges
+from kschedctl.operations import pool_plan
+from kschedctl.operations.risks import ClusterRisks
+from kschedctl.scheduler.cache.undo_journal import Journal
+from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
+from kschedctl.scheduler.volumes import cluster_storage
+from kschedctl.simulation.informer import Informer
+from kschedctl.whatif.node_planning import consolidation, removal_search
+from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReasonCode
+from kschedctl.whatif.risks import search
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cases import Case, labeled
+from tests.support.check_clusters import NODES, app
+from tests.support.input_files import write_files
+from tests.support.node_pools import POOL, RECREATE, move, shape
+from tests.support.tight_clusters import tight_cluster
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+
+def two_pools(seed):
+    """Return nodes whose workloads each select one pool or none. One node has lost the label that its pods select."""
+    rng = random.Random(seed)
+    objects = []
+    for index in range(8):
+        name = f"n{index}"
+        pool = ("blue", "green")[index % 2]
+        objects.append(labeled(m.node(name), {"team": pool} if index else {}))
+        for number in range(rng.randint(1, 3)):
+            fields = rng.choice([{}, *[{"nodeSelector": {"team": pool}}] * 3])
+            objects += app(
+                f"app{index}{number}", name, cpu=rng.choice([400, 900, 1300]), pod=fields, strategy=RECREATE
+            )
+    return objects
+
+
+def checking_everything_again(monkeypatch):
+    module = import_module("kschedctl.operations.check")
+    check = module._check
+    monkeypatch.setattr(module, "_check", lambda *arguments, only_verdict=False: check(*arguments))
+    monkeypatch.setattr(ClusterRisks, "found_so_far", lambda *_: [])
+
+
+def rebuilding_after_each_node(monkeypatch):
+    monkeypatch.setattr(Informer, "removing_many_nodes", nullcontext)
+    monkeypatch.setattr(Journal, "forget", lambda _: None)
+    monkeypatch.setattr(cluster_storage._VolumeIndex, "outlasts", lambda *_: False)
+
+
+def filtering_with_plugins(monkeypatch):
+    monkeypatch.setattr(OrdinaryPods, "evaluate", lambda *_: None)
+
+
+def ignoring_pools(monkeypatch):
+    lacks_capacity = removal_search._lacks_capacity
+    monkeypatch.setattr(removal_search, "_lacks_capacity", lambda *arguments: lacks_capacity(*arguments[:-1], {}))
+
+
+def comparing_nodes_for_each_workload(monkeypatch):
+    suspects = NodeChanges.suspects
+    monkeypatch.setattr(NodeChanges, "suspects", lambda self, *pods: suspects(NodeChanges(self._witnesses), *pods))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, 3, 4])
+@pytest.mark.parametrize(
+    ("command", "cluster", "general_path"),
+    [
+        ("check --orders 1", tight_cluster, checking_everything_again),
+        ("check --orders 1 --no-fixes", tight_cluster, filtering_with_plugins),
+        ("drain main --replace --autoscale --orders 2 --no-fixes", tight_cluster, rebuilding_after_each_node),
+        ("plan --shrink --orders 1", two_pools, ignoring_pools),
+        ("drain n2 n4 n6 n1 n3 --orders 1", two_pools, comparing_nodes_for_each_workload),
+    ],
+)
+def test_general_path_gives_the_same_report(command, cluster, general_path, seed, monkeypatch):
+    case = Case(command, cluster(seed))
+    report = case.run().report
+    general_path(monkeypatch)
+    assert case.run().report == report
+
+
+@pytest.mark.parametrize(
+    ("max_pods", "options", "events"), [(200, "", []), (1, "", ["rollout", "zone-loss"]), (1, "--orders 2", [])]
+)
+def test_check_names_the_events_that_are_too_large_to_repeat(max_pods, options, events, monkeypatch):
+    monkeypatch.setattr(search, "_MAX_REPEATED_PODS", max_pods)
+    report = Case(f"check --strict-caveats {options}", [*POOL, *app("web", *NODES)]).run().report
+    assert (report["verdict"], report["fewerOrders"]) == ("yes", events)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_overview_with_estimates_for_pools_has_the_same_growth(seed):
+    write_files(cluster=[*POOL, *two_pools(seed), *app("web", *NODES, cpu=700 + 400 * seed)])
+    cluster = Cluster.load("cluster.json")
+    exact = capacity_overview(cluster)
+    rough = capacity_overview(cluster, OverviewQuestion(allows_estimates=True))
+    assert exact.growth.percent > 0
+    assert replace(rough, pools=exact.pools) == exact
+    assert [pool.pool for pool in rough.ranked_pools] == [pool.pool for pool in exact.ranked_pools]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "is_any_outpriced"), [(0, True), (1, False), (2, True), (3, True)])
+def test_large_pool_gets_the_same_best_type_without_sizing_the_others(seed, is_any_outpriced, monkeypatch):
+    rng = random.Random(seed)
+    shapes = [
+        shape(name, cpu, cpu * rng.randint(3, 8) / 100) for name, cpu in {"small": 2, "medium": 4, "large": 8}.items()
+    ]
+    case = move("", app("web", *NODES, *NODES, cpu=rng.choice([700, 1300])), "plan --orders 1", shapes=shapes)
+    monkeypatch.setattr(pool_plan, "_MAX_PODS_TO_SIZE_ALL_TYPES", 0)
+    best = case.run("--survive", "today").report["replacement"]["options"][0]
+    searches = []
+    run = ReplacementSearch.run
+    monkeypatch.setattr(
+        ReplacementSearch, "run", lambda *call, **named: searches.append(run(*call, **named)) or searches[-1]
+    )
+    cli.run(*case.arguments, "--survive", "today")
+    first, *others = searches[0]
+    assert (first.change.node_type, first.count, first.is_verified) == (best["nodeType"], best["count"], True)
+    assert any(other.is_by_requests for other in others) == is_any_outpriced
+
+
+@pytest.mark.slow
+def test_safe_plan_that_removes_many_nodes_ends_after_one_round(monkeypatch):
+    names = [f"n{index}" for index in range(12)]
+    objects = [*map(m.node, names), *app("web", *names, cpu=1500, strategy=RECREATE)]
+    monkeypatch.setattr(consolidation, "_MANY_SAFE_REMOVALS", 1)
+    case = Case("plan --shrink --survive today --orders 1", objects)
+    short = case.run().report
+    long = case.run("--trials", "80").report
+    assert short["nodes"] == long["nodes"] != []
+    assert {group["hold"] for group in short["stays"]} == {"failure", KeepReasonCode.SEARCH_LIMIT}
+    assert {group["hold"] for group in long["stays"]} == {"failure"}
