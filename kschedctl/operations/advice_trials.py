@@ -14,6 +14,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.advice.definitions import change_target
 from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
@@ -83,7 +84,14 @@ class AdviceTrials(Struct, frozen=True):
                 proposal_by_changes[repr(list(map(definitions.as_sent, step.changes)))] = proposal
 
         def ask(changes: Sequence[Change]) -> FixOutcome:
-            outcome = _outcome(self.ask_with(changes), proposal_by_changes[repr(changes)], problem, others)
+            after = self.ask_with(changes)
+            proposal = proposal_by_changes[repr(changes)]
+            is_still_refused = any(
+                caveat.stage == "apply" and proposal in caveat.proposals for caveat in after.caveats
+            )
+            if is_still_refused and not any(map(definitions.file_of, filter(None, map(change_target, changes)))):
+                return NO_BETTER  # a fix edits a manifest, but only follows a change, whose request stays refused
+            outcome = _outcome(after, proposal, problem, others)
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
         blocked = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in problem.workloads]
