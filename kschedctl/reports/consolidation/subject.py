@@ -89,6 +89,8 @@ def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubje
     losses = list(_lost_margins(report))
     if report.safety.minimum:
         losses.append(_minimum_sentence(report, report.safety.minimum))
+        if untried := _untried_nodes(report):
+            losses.append(f"The search has not ruled out {plural(untried, 'further node')} (raise --trials).")
     return replace(
         subject,
         result=f"{lead}{nodes} can be removed{_saving_text(report, report.cost_after)}",

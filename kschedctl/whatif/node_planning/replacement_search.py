@@ -205,7 +205,7 @@ class ReplacementSearch:
             and not self.check(pool_type.name, affordable).low.capacity_problem
         ):
             return None
-        count = max(affordable + 1, self._first_guess(pool_type, self._overhead))
+        count = max(affordable + 1, self._first_guess(pool_type, max(self._overhead, 1)))
         return replace(self._assumed_to_fit(pool_type, count, None), is_by_requests=True)
 
     def _estimate(self, pool_type: PoolType) -> TypeResult:
