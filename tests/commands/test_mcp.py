@@ -200,8 +200,8 @@ def test_large_result_counts_what_it_omits_and_keeps_fixes_whole(assistant, run,
     write(
         Path("cluster.yaml"),
         node("a"),
-        pod("big", "a", cpu="3"),
-        *(pod(f"p{i}", cpu=f"{2000 + i}m") for i in range(80)),
+        # A shortage would start a search for the number of nodes, with all 80 pods, for each of them.
+        *(pod(f"p{i}", cpu=f"{1 + i}m", nodeSelector={"disk": "ssd"}) for i in range(80)),
     )
     report = json.loads(run(tool, "-c", "cluster.yaml", "-o", "json").out)
 
@@ -211,7 +211,7 @@ def test_large_result_counts_what_it_omits_and_keeps_fixes_whole(assistant, run,
     assert result["verdict"] == "no"
     assert len(result["blocked"]) + result["omitted"]["blocked"] == 80
     whole = [[change["entry"] for change in fix["changes"]] for fix in report["fixes"]]
-    assert len(result["fixes"]) + result["omitted"].get("fixes", 0) == len(whole)
+    assert len(result["fixes"]) + result["omitted"].get("fixes", 0) == len(whole) > 0
     assert all(fix["changes"] in whole for fix in result["fixes"])
 
 
