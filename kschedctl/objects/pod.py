@@ -10,6 +10,7 @@ from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
 from kschedctl.objects.pod_volumes import Volume
 
+TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 """The waiting reasons of a container that is starting normally."""
 CRASH_REASONS: Final = ("CrashLoopBackOff", "Error", "OOMKilled")
@@ -278,7 +279,7 @@ class Pod(TopLevel, frozen=True):
     @property
     def is_terminal(self) -> bool:
         """Whether the pod has succeeded or failed. The scheduler ignores such pods."""
-        return self.status.phase in ("Succeeded", "Failed")
+        return self.status.phase in TERMINAL_PHASES
 
     @property
     def is_terminating(self) -> bool:

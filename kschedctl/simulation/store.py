@@ -14,7 +14,7 @@ from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import TERMINAL_PHASES, Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.scheduler.cache.change_log import ChangeLog, LogCursor
 from kschedctl.scheduler.cache.undo_journal import Journal
@@ -268,4 +268,4 @@ class Store:
 
 
 def _unfinished_pods(pods: Iterable[Pod]) -> list[Pod]:
-    return [pod for pod in pods if not pod.is_terminal]
+    return [pod for pod in pods if pod.status.phase not in TERMINAL_PHASES]

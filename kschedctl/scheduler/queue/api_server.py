@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod import TERMINAL_PHASES
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -21,7 +22,6 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.queue.clock import Clock
 
 DEFAULT_GRACE_SECONDS: Final = 30
-_TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 
 ApiObject = AdmittedPod | Node | TopLevel
 
@@ -281,7 +281,7 @@ def _grace_period(pod: AdmittedPod) -> int:
 
 def is_terminal(pod: AdmittedPod) -> bool:
     """Return whether a pod has succeeded or failed. The scheduler does not watch such pods."""
-    return pod.status.phase in _TERMINAL_PHASES
+    return pod.status.phase in TERMINAL_PHASES
 
 
 def _none_if_terminal(pod: AdmittedPod | None) -> AdmittedPod | None:
