@@ -162,7 +162,7 @@ class _PoolPlanner:
             survival,
             self._requirements.max_cost,
             keeps_today=is_safe_plan,
-            sizes_dearer_types=not (is_large_pool and self._requirements.allows_estimates),
+            sizes_every_type=not (is_large_pool and self._requirements.allows_estimates),
         )
         verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
         results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)

@@ -15,9 +15,8 @@ from kschedctl.scheduler.cache.undo_journal import Journal
 from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
 from kschedctl.scheduler.volumes import cluster_storage
 from kschedctl.simulation.informer import Informer
-from kschedctl.whatif.node_planning import consolidation, removal_search
+from kschedctl.whatif.node_planning import removal_search
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch
-from kschedctl.whatif.node_planning.unremovable_nodes import KeepReasonCode
 from kschedctl.whatif.risks import search
 from tests.support import cli
 from tests.support import manifests as m
@@ -132,16 +131,3 @@ def test_large_pool_gets_the_same_best_type_without_sizing_the_others(seed, is_a
     first, *others = searches[0]
     assert (first.change.node_type, first.count, first.is_verified) == (best["nodeType"], best["count"], True)
     assert any(other.is_by_requests for other in others) == is_any_outpriced
-
-
-@pytest.mark.slow
-def test_safe_plan_that_removes_many_nodes_ends_after_one_round(monkeypatch):
-    names = [f"n{index}" for index in range(12)]
-    objects = [*map(m.node, names), *app("web", *names, cpu=1500, strategy=RECREATE)]
-    monkeypatch.setattr(consolidation, "_MANY_SAFE_REMOVALS", 1)
-    case = Case("plan --shrink --survive today --orders 1", objects)
-    short = case.run().report
-    long = case.run("--trials", "80").report
-    assert short["nodes"] == long["nodes"] != []
-    assert {group["hold"] for group in short["stays"]} == {"failure", KeepReasonCode.SEARCH_LIMIT}
-    assert {group["hold"] for group in long["stays"]} == {"failure"}

@@ -32,7 +32,7 @@ from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
-from kschedctl.whatif.node_planning.removal_search import SEARCH_LIMIT_REACHED, RemovalSearch, is_close_to_bound
+from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import RestartCheck
@@ -49,8 +49,6 @@ DEFAULT_MAX_REMOVAL_ORDERS: Final = 40
 """The default number of removal orders to try."""
 MAX_NODES_FOR_ALL_LOSSES: Final = 10
 """Up to this size, each step of the search tries the loss of every node."""
-_MANY_SAFE_REMOVALS: Final = 40
-"""A `first_round` that removes so many nodes is the last. The next would lose every node again for each candidate."""
 _CLOSE_TO_BOUND: Final = KeepReason(KeepReasonCode.NO_CAPACITY, "The remaining pods need nearly all of these nodes")
 
 
@@ -257,11 +255,6 @@ def consolidate(
             len(removals), remaining_cost, lower_bound
         ):
             keep_reasons |= dict.fromkeys(candidate_prices, _CLOSE_TO_BOUND) | rejected
-            search_finished = False
-            break
-        is_default_effort = requirements.max_orders_for_first_node <= DEFAULT_MAX_REMOVAL_ORDERS
-        if requirements.first_round and is_default_effort and len(removals) >= _MANY_SAFE_REMOVALS:
-            keep_reasons |= dict.fromkeys(candidate_prices, SEARCH_LIMIT_REACHED) | rejected
             search_finished = False
             break
         search = RemovalSearch(

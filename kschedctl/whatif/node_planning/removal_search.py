@@ -28,7 +28,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
 
-SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
+_SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 _PRICE_EPSILON: Final = 1e-9
 _SOLVER_TOLERANCE: Final = 1e-5
 _INITIAL_BATCH_SIZE: Final = 6
@@ -158,7 +158,7 @@ class RemovalSearch:
             return failure_reason(fatal_failure)
         if restart := self._broken_restart(fork, [node_name]):
             return restart_reason(restart)
-        return SEARCH_LIMIT_REACHED
+        return _SEARCH_LIMIT_REACHED
 
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""

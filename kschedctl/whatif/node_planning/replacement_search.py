@@ -69,7 +69,7 @@ class ReplacementSearch:
 
     Attributes:
         keeps_today: Whether `survival` stands for today's safety, which a swap keeps by itself.
-        sizes_dearer_types: Whether to search for the count of a type that cannot be the best.
+        sizes_every_type: Whether to search for the count of a type that cannot be the best.
         skipped: The types that were not compared.
         check: Returns the check of a type's name and a count.
     """
@@ -81,9 +81,9 @@ class ReplacementSearch:
         max_cost: float | None = None,
         *,
         keeps_today: bool = False,
-        sizes_dearer_types: bool = True,
+        sizes_every_type: bool = True,
     ) -> None:
-        self.sizes_dearer_types = sizes_dearer_types
+        self.sizes_every_type = sizes_every_type
         self.keeps_today = keeps_today
         self.options = options
         self.survival = survival
@@ -133,7 +133,7 @@ class ReplacementSearch:
     ) -> list[TypeResult]:
         """Return an estimate for each type, the best first. No further type is started after `max_trials`.
 
-        With `only_best`, a type is skipped if its count by requests alone makes it dearer than the best so far.
+        With `only_best`, a type is skipped if its count by requests alone costs more than the best so far.
 
         Raises:
             UsageError: No type was found that the pool can use.
@@ -151,7 +151,7 @@ class ReplacementSearch:
             is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
                 outpriced = None
-                if results and not self.sizes_dearer_types:
+                if results and not self.sizes_every_type:
                     self._verify_best(results, observer)  # its price may still rise
                     outpriced = self._outpriced(pool_type, results[0])
                 results.append(outpriced or self._estimate(pool_type))
@@ -184,7 +184,7 @@ class ReplacementSearch:
         return self._result("", count, problem_with(count - 1) if count > lowest else None, in_all_orders=True)
 
     def _could_beat(self, pool_type: PoolType, best: TypeResult, *, is_guess: bool) -> bool:
-        if not best.fits or best.doubt or self._is_too_dear(best):
+        if not best.fits or best.doubt or self._is_too_expensive(best):
             return True
         count = self._first_guess(pool_type) if is_guess else self.options.least_count(pool_type)
         is_cheaper = self.options.expense(pool_type, count) < self.options.expense(best.pool_type, best.count)
@@ -307,7 +307,7 @@ class ReplacementSearch:
             return f"over the pool's maximum of {self.options.autoscaler_maximum}"
         return f"needs {architecture(pool_type.labels)} images" if self.options.changes_architecture(pool_type) else ""
 
-    def _is_too_dear(self, result: TypeResult) -> bool:
+    def _is_too_expensive(self, result: TypeResult) -> bool:
         return self._max_cost is not None and (result.cost or 0) > self._max_cost
 
     def _rank(self, result: TypeResult) -> tuple[object, ...]:
@@ -318,7 +318,7 @@ class ReplacementSearch:
         if not result.change.node_type and result.cost is not None:
             expense = (result.cost,)
             kept_nodes = len(self.options.members)
-        exceeded_limits = (self._is_too_dear(result), self.options.exceeds_maximum(result.count))
+        exceeded_limits = (self._is_too_expensive(result), self.options.exceeds_maximum(result.count))
         return not result.fits, shortfall, exceeded_limits, bool(result.doubt), expense, -kept_nodes
 
 
