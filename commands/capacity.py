@@ -129,8 +129,8 @@ def capacity(
     Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 error. With --strict-caveats, an
     uncertain result also gives 2.
     """
-    from kschedctl.operations.capacity import CapacityQuestion
-    from kschedctl.operations.capacity import capacity as run_request
+    from kschedctl.operations.capacity.api import CapacityQuestion
+    from kschedctl.operations.capacity.api import capacity as run_request
     from kschedctl.sources.paths import rereadable
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.manifests import has_pods
@@ -170,7 +170,7 @@ def capacity(
             allowed=report.allowed,
         )
         if is_overview:
-            from kschedctl.operations.overview import OverviewQuestion, capacity_overview
+            from kschedctl.operations.capacity.overview import OverviewQuestion, capacity_overview
 
             question = OverviewQuestion(
                 **changes.simulation(change_args, manifest_paths, candidates.namespace),

@@ -197,7 +197,7 @@ class PreparedChanges(Struct, frozen=True, dict=True):
             cluster = replace(cluster, rollout=self.options.rollout)
         if not self.options.has_changes:
             return cluster
-        from kschedctl.operations.apply_changes import with_change_groups_applied
+        from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied
         from kschedctl.whatif.manifests import load_manifests
 
         groups = self._groups
@@ -208,7 +208,7 @@ class PreparedChanges(Struct, frozen=True, dict=True):
 
     def apply_after(self, release: ManifestSet, cluster: Cluster) -> Cluster:
         """Like `apply_to`, but first apply the manifests other than pods and workloads, which are evaluated alone."""
-        from kschedctl.operations.apply_changes import with_change_groups_applied
+        from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied
 
         return with_change_groups_applied(
             cluster,

@@ -105,8 +105,8 @@ def check(
     Exit codes: 0 no risk reaches --fail-on, 1 a workload is stuck or would stay down, 2 error. With --strict-caveats,
     an uncertain result also gives 2.
     """
-    from kschedctl.operations.check import CheckQuestion
-    from kschedctl.operations.check import check as run_request
+    from kschedctl.operations.check.api import CheckQuestion
+    from kschedctl.operations.check.api import check as run_request
     from kschedctl.sources.namespacing import explicit_namespace
 
     from .inputs import load_cluster

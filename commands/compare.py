@@ -112,8 +112,8 @@ def compare(
     or a pod is invalid in both.
     With --strict-caveats, an uncertain result also gives 2.
     """
-    from kschedctl.operations.compare import ComparisonQuestion
-    from kschedctl.operations.compare import compare as run_request
+    from kschedctl.operations.compare.api import ComparisonQuestion
+    from kschedctl.operations.compare.api import compare as run_request
 
     from .inputs import load_cluster
     from .output import exit_code, print_report

@@ -123,8 +123,8 @@ def drain(
     pending, 2 error. With --strict-caveats, an uncertain result also gives 2.
     """
     from kschedctl.objects.node_selection import selector_target
-    from kschedctl.operations.drain import DrainQuestion
-    from kschedctl.operations.drain import drain as run_request
+    from kschedctl.operations.drain.api import DrainQuestion
+    from kschedctl.operations.drain.api import drain as run_request
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster

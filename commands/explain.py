@@ -28,8 +28,8 @@ from .options import (
 from .save_fix import SaveFix, prepare_fix_file
 
 if TYPE_CHECKING:
-    from kschedctl.operations.node_details import NodeDetailSelection
-    from kschedctl.operations.pod_selection import PodEvaluationRequest
+    from kschedctl.operations.explain.node_details import NodeDetailSelection
+    from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
     from kschedctl.reports.explain.model import Explanation
 
 
@@ -67,7 +67,7 @@ class NodeOptions(Struct, frozen=True):
 
     def selected_nodes(self) -> NodeDetailSelection | None:
         """Return the nodes to report in detail, or None if there are none."""
-        from kschedctl.operations.node_details import NodeDetailSelection
+        from kschedctl.operations.explain.node_details import NodeDetailSelection
 
         node_name_patterns = self.node or ()
         if not self.versus:
@@ -139,7 +139,7 @@ def explain(
     first replica, and others that do not fit make the result uncertain.
     """
     from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
-    from kschedctl.operations.explain import explain_request
+    from kschedctl.operations.explain.api import explain_request
     from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.reports.explain.pending_overview import explain_headline
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kschedctl.objects.node_selection import select_nodes, selector_target
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain_node import explain_node, list_nodes
+from kschedctl.operations.explain.node import explain_node, list_nodes
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.node_overview.model import NodeOverview
 from kschedctl.reports.report_list import ReportList

@@ -117,8 +117,8 @@ def gate(
     Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
     run. With --strict-caveats, an uncertain result also gives 2.
     """
-    from kschedctl.operations.gate import gate as run_gate
-    from kschedctl.operations.options import SimulationOptions
+    from kschedctl.operations.gate.api import gate as run_gate
+    from kschedctl.operations.shared.inputs.options import SimulationOptions
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
 
@@ -208,7 +208,7 @@ def _is_absent(directory: str) -> bool:
 
 def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> None:
     """Warn about a stale snapshot, or enforce `--max-age`. Nothing else in a verdict depends on the clock."""
-    from kschedctl.reports.sentences import format_duration
+    from kschedctl.reports.wording.sentences import format_duration
 
     if cluster.live_context is not None and len(cluster.source) == 1:
         return  # it was just read, and has the server's time

@@ -9,14 +9,14 @@ from msgspec import json, to_builtins
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.reports.diagnostic.model import Diagnostic
-from kschedctl.reports.diagnostic.paragraphs import step_paragraphs
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.diagnostic import Diagnostic
+from kschedctl.reports.layout.paragraphs import step_paragraphs
 from kschedctl.reports.model import Blocked, Caveat, NoNodeGroup
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.reports.node_overview.model import NodeOverview
 from kschedctl.reports.overview.model import CapacityOverview, Growth, PoolOverview
 from kschedctl.reports.report_list import ReportList
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.plain_text import passage_lines
 from kschedctl.writers.report_kinds import REPORT_KINDS

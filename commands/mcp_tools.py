@@ -8,8 +8,8 @@ from msgspec import json
 import kschedctl as api
 from kschedctl.advice.search_limits import default_limits_for
 from kschedctl.errors import UsageError
-from kschedctl.operations.explain import explain_request
-from kschedctl.operations.explain_node import list_nodes
+from kschedctl.operations.explain.api import explain_request
+from kschedctl.operations.explain.node import list_nodes
 from kschedctl.reports.report_list import ReportList
 from kschedctl.sources.content import Input, RenderedManifests
 from kschedctl.sources.namespacing import explicit_namespace

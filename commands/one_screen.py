@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
-from kschedctl.reports.document import DocumentContext
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.document import DocumentContext
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.writer_loading import Writer
 

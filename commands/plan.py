@@ -165,9 +165,9 @@ def plan(
     Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error. With --strict-caveats, an
     uncertain result also gives 2.
     """
-    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
-    from kschedctl.operations.plan import PlanQuestion
-    from kschedctl.operations.plan import plan as plan_nodes
+    from kschedctl.operations.plan.api import PlanQuestion
+    from kschedctl.operations.plan.api import plan as plan_nodes
+    from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
@@ -235,7 +235,7 @@ def plan(
 
 def _warn_of_bare_minimum(report: NodePlan | Consolidation, output_text: str) -> None:
     """Say that an output has another plan than the one that the screen recommends."""
-    from kschedctl.reports.plan_safety import exposure_text
+    from kschedctl.reports.plan.safety import exposure_text
 
     if report.safe_plan and (minimum := report.safe_plan.safety.minimum):
         risk = f"{output_text} the bare minimum, with which {exposure_text(minimum)}"

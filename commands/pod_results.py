@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from msgspec import Struct
 
-from kschedctl.operations.pod_selection import (
+from kschedctl.operations.shared.inputs.pod_selection import (
     PodEvaluationRequest,
     overview_of,
 )
-from kschedctl.reports.document import ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.model import Report
 from kschedctl.reports.report_list import ReportList
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 

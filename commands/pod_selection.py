@@ -18,8 +18,8 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
-from kschedctl.operations.manifests import read_manifests
-from kschedctl.operations.pod_selection import (
+from kschedctl.operations.shared.inputs.manifests import read_manifests
+from kschedctl.operations.shared.inputs.pod_selection import (
     PodEvaluationRequest,
     caveats_if_none,
     is_new_in,
@@ -30,8 +30,8 @@ from kschedctl.operations.pod_selection import (
 )
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat, Report
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -47,7 +47,7 @@ from .question_scope import QuestionScope
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
-    from kschedctl.operations.shortfalls import StuckWorkloads
+    from kschedctl.operations.explain.shortfalls import StuckWorkloads
     from kschedctl.reports.versions.model import ExplanationVersions
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.scheduler.framework.timings import Timings
@@ -87,7 +87,7 @@ class SelectedPods(Struct, frozen=True):
 
     def shared_fixes(self) -> list[FixReport]:
         """Search for the fixes with which all of them pass."""
-        from kschedctl.operations.shortfalls import fixes_for_selection
+        from kschedctl.operations.explain.shortfalls import fixes_for_selection
 
         return fixes_for_selection(self.requests, self.stuck) if self.requests or self.stuck else []
 
@@ -101,7 +101,7 @@ class SelectedPods(Struct, frozen=True):
     def explain(self, explain_one: Callable[[PodEvaluationRequest], Explanation]) -> Iterable[Explanation]:
         """Explain the pods, and those that their workloads lack."""
         if any(request.base_cluster is not None for request in self.requests):
-            from kschedctl.operations.shortfalls import explain_missing_first
+            from kschedctl.operations.explain.shortfalls import explain_missing_first
 
             return [*self.evicted, *explain_missing_first(self.requests, explain_one)]
         reports = chain(self.evicted, self.evaluate(explain_one), self.stuck.reports if self.stuck else ())
@@ -207,7 +207,7 @@ def _sort_out(
     cluster: Cluster, references: Sequence[str], namespace: str | None, *, is_changed: bool
 ) -> tuple[list[str], list[Explanation]]:
     """Return the pods and workloads to evaluate, and the reports on those that have no pod to schedule."""
-    from kschedctl.operations.idle_objects import explain_idle  # a manifest needs neither
+    from kschedctl.operations.explain.idle_objects import explain_idle  # a manifest needs neither
     from kschedctl.whatif.evaluation.concerned_workloads import concerned_workloads
 
     remaining = []
@@ -227,7 +227,7 @@ def _sort_out(
 def _evicted_report(cluster: Cluster, reference: str, namespace: str | None) -> Explanation | None:
     if not cluster.input.cached(may_have_evictions):
         return None
-    from kschedctl.operations.evicted_pods import explain_evicted  # few inputs have an eviction
+    from kschedctl.operations.explain.evicted_pods import explain_evicted  # few inputs have an eviction
 
     return explain_evicted(cluster, reference, namespace)
 
@@ -235,13 +235,13 @@ def _evicted_report(cluster: Cluster, reference: str, namespace: str | None) -> 
 def _eviction_note(stuck: StuckWorkloads) -> Caveat | None:
     if not stuck.cluster.input.cached(may_have_evictions):
         return None
-    from kschedctl.operations.evicted_pods import recent_evictions_note  # few inputs have an eviction
+    from kschedctl.operations.explain.evicted_pods import recent_evictions_note  # few inputs have an eviction
 
     return recent_evictions_note(stuck)
 
 
 def _stuck_workloads(cluster: Cluster, namespace: str | None) -> StuckWorkloads:
-    from kschedctl.operations.shortfalls import StuckWorkloads
+    from kschedctl.operations.explain.shortfalls import StuckWorkloads
 
     return StuckWorkloads(cluster, namespace)
 
@@ -258,7 +258,7 @@ def explain_with_versions(
     allowed: Sequence[str] = (),
 ) -> list[ExplanationVersions]:
     """Select pods as `select_pods` does and explain them with two scheduler versions."""
-    from kschedctl.operations.version_comparison import (
+    from kschedctl.operations.compare.versions import (
         explain_in_versions,
         manifest_api_changes,
         pending_requests_by_version,

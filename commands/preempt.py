@@ -72,7 +72,7 @@ def preempt(
     --strict-caveats, an uncertain result also gives 2.
     """
     from kschedctl.advice.search_limits import default_limits_for
-    from kschedctl.operations.preempt import evaluate_preemption
+    from kschedctl.operations.preempt.api import evaluate_preemption
     from kschedctl.reports.explain.pending_overview import preempt_headline
 
     from .output import observer_for, writer_for

@@ -13,7 +13,7 @@ from kschedctl.sources.overwrite_guard import is_same_file
 from .messages import print_stderr
 
 if TYPE_CHECKING:
-    from kschedctl.reports.suggest.fixes import FixReport
+    from kschedctl.reports.fixes import FixReport
 
 SaveFix = Annotated[
     str | None,

@@ -129,10 +129,10 @@ def simulate(
     Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error. With --strict-caveats, an uncertain result
     also gives 2.
     """
+    from kschedctl.operations.compare.versions import simulate_in_versions
     from kschedctl.operations.scheduler import parse_version_pair
-    from kschedctl.operations.simulate import SimulationQuestion
-    from kschedctl.operations.simulate import simulate as run_request
-    from kschedctl.operations.version_comparison import simulate_in_versions
+    from kschedctl.operations.simulate.api import SimulationQuestion
+    from kschedctl.operations.simulate.api import simulate as run_request
 
     from .inputs import load_clusters
     from .output import exit_code, print_report
@@ -145,7 +145,7 @@ def simulate(
     manifest_paths = candidates.paths(manifests)
     loaded_scenario = _load_scenario(scenario)
     if loaded_scenario is not None:
-        from kschedctl.operations.gate import allowed_by
+        from kschedctl.operations.gate.api import allowed_by
 
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
         cluster = cluster.with_files(loaded_scenario.cluster) if loaded_scenario.cluster else cluster
@@ -174,7 +174,7 @@ def simulate(
             until=replay.until,
         )
         if loaded_scenario is not None:
-            from kschedctl.operations.gate import question_of
+            from kschedctl.operations.gate.api import question_of
 
             request = request.over(question_of(loaded_scenario))
         if versions is not None:

@@ -106,8 +106,8 @@ def sweep(
 
     Exit codes: 0 all expectations are met, 1 an expectation fails, 2 a scenario could not run.
     """
-    from kschedctl.operations.sweep import SweepQuestion
-    from kschedctl.operations.sweep import sweep as run_request
+    from kschedctl.operations.sweep.api import SweepQuestion
+    from kschedctl.operations.sweep.api import sweep as run_request
     from kschedctl.reports.sweep.model import SweepMap
 
     from .inputs import check_stdin, cluster_loader, read_scheduler_config

@@ -21,22 +21,22 @@ if TYPE_CHECKING:
     from kschedctl.errors import KschedError, SuggestionWarning
     from kschedctl.objects.node import Taint
     from kschedctl.observer import Observer
-    from kschedctl.operations.capacity import CapacityQuestion, capacity
-    from kschedctl.operations.check import CheckQuestion, check
+    from kschedctl.operations.capacity.api import CapacityQuestion, capacity
+    from kschedctl.operations.capacity.overview import OverviewQuestion, capacity_overview
+    from kschedctl.operations.check.api import CheckQuestion, check
     from kschedctl.operations.cluster import Cluster
-    from kschedctl.operations.compare import ComparisonQuestion, compare
-    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
-    from kschedctl.operations.drain import DrainQuestion, drain
-    from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
-    from kschedctl.operations.explain_node import explain_node
-    from kschedctl.operations.gate import gate
-    from kschedctl.operations.overview import OverviewQuestion, capacity_overview
-    from kschedctl.operations.plan import PlanQuestion, plan
-    from kschedctl.operations.preempt import preempt, preempt_existing, preempt_pending, preempt_pod
+    from kschedctl.operations.compare.api import ComparisonQuestion, compare
+    from kschedctl.operations.drain.api import DrainQuestion, drain
+    from kschedctl.operations.explain.api import explain, explain_existing, explain_pending, explain_pod
+    from kschedctl.operations.explain.node import explain_node
+    from kschedctl.operations.explain.shortfalls import explain_stuck
+    from kschedctl.operations.gate.api import gate
+    from kschedctl.operations.plan.api import PlanQuestion, plan
+    from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
+    from kschedctl.operations.preempt.api import preempt, preempt_existing, preempt_pending, preempt_pod
     from kschedctl.operations.scheduler import scheduler_of
-    from kschedctl.operations.shortfalls import explain_stuck
-    from kschedctl.operations.simulate import SimulationQuestion, simulate
-    from kschedctl.operations.sweep import SweepQuestion, clusters_at, sweep
+    from kschedctl.operations.simulate.api import SimulationQuestion, simulate
+    from kschedctl.operations.sweep.api import SweepQuestion, clusters_at, sweep
     from kschedctl.operations.transaction import Transaction, pods_in
     from kschedctl.operations.translate_config import translation_of
     from kschedctl.parallel import Workers
@@ -148,26 +148,26 @@ _EXPORTS: Final = {
     "observer": ("Observer",),
     "parallel": ("Workers",),
     "scheduler.plugins.registry": ("IN_TREE",),
-    "operations.capacity": ("CapacityQuestion", "capacity"),
-    "operations.check": ("CheckQuestion", "check"),
+    "operations.capacity.api": ("CapacityQuestion", "capacity"),
+    "operations.check.api": ("CheckQuestion", "check"),
     "operations.cluster": ("Cluster",),
-    "operations.compare": ("ComparisonQuestion", "compare"),
-    "operations.consolidate": ("ConsolidationQuestion", "consolidate"),
-    "operations.drain": ("DrainQuestion", "drain"),
-    "operations.shortfalls": ("explain_stuck",),
-    "operations.explain": ("explain", "explain_existing", "explain_pending", "explain_pod"),
-    "operations.explain_node": ("explain_node",),
-    "operations.gate": ("gate",),
-    "operations.plan": ("PlanQuestion", "plan"),
-    "operations.preempt": ("preempt", "preempt_existing", "preempt_pending", "preempt_pod"),
+    "operations.compare.api": ("ComparisonQuestion", "compare"),
+    "operations.plan.shrink": ("ConsolidationQuestion", "consolidate"),
+    "operations.drain.api": ("DrainQuestion", "drain"),
+    "operations.explain.shortfalls": ("explain_stuck",),
+    "operations.explain.api": ("explain", "explain_existing", "explain_pending", "explain_pod"),
+    "operations.explain.node": ("explain_node",),
+    "operations.gate.api": ("gate",),
+    "operations.plan.api": ("PlanQuestion", "plan"),
+    "operations.preempt.api": ("preempt", "preempt_existing", "preempt_pending", "preempt_pod"),
     "operations.scheduler": ("scheduler_of",),
-    "operations.simulate": ("SimulationQuestion", "simulate"),
-    "operations.sweep": ("SweepQuestion", "clusters_at", "sweep"),
+    "operations.simulate.api": ("SimulationQuestion", "simulate"),
+    "operations.sweep.api": ("SweepQuestion", "clusters_at", "sweep"),
     "operations.transaction": ("Transaction", "pods_in"),
     "operations.translate_config": ("translation_of",),
     "scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
-    "operations.overview": ("OverviewQuestion", "capacity_overview"),
+    "operations.capacity.overview": ("OverviewQuestion", "capacity_overview"),
     "whatif.capacity.headroom": ("Headroom",),
     "whatif.changes.growth": ("Grow",),
     "simulation.modes": ("EffectsModel", "FailMode", "RolloutMode"),

@@ -11,9 +11,9 @@ from kschedctl._compat.caveats import with_caveats_of_run
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import adds_nodes
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.explain import explain_request
-from kschedctl.operations.pod_selection import PodEvaluationRequest
-from kschedctl.operations.preempt import evaluate_preemption
+from kschedctl.operations.explain.api import explain_request
+from kschedctl.operations.preempt.api import evaluate_preemption
+from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain.build import ReportHeader

@@ -36,10 +36,10 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.objects.kinds import Kind
 from kschedctl.objects.pod import Pod
-from kschedctl.operations import prepared
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.operations.shared.inputs import prepared
+from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.products.platforms import UNDETECTED
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.node_reports import node_reports

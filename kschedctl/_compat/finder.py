@@ -73,7 +73,7 @@ def _public_names(module: str) -> list[str]:
 
 def _old_attribute(module: ModuleType, name: str) -> Any:
     old = module.__name__.removeprefix(f"{_ROOT}.")
-    if name == "__all__" and not vars(module).get("__file__"):
+    if name == "__all__" and (not vars(module).get("__file__") or MOVED.get(old, "").startswith(f"{old}.")):
         return _public_names(old)
     # `from package import submodule` asks for the attribute before it imports the submodule.
     is_forwarded = not name.startswith("_") and not PathFinder.find_spec(name, vars(module).get("__path__", []))

@@ -17,13 +17,13 @@ from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.kinds import Risk
 from kschedctl.objects.pod import Pod
-from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import inspector, newly_unschedulable_nodes
-from kschedctl.operations.pod_questions import fixes_for_one_cycle
-from kschedctl.operations.questions import definitions_of
-from kschedctl.reports.compat_keys import with_pod_fixes
+from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
+from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle
+from kschedctl.operations.shared.fixes.questions import definitions_of
+from kschedctl.operations.shared.inputs.inspectors import inspector, newly_unschedulable_nodes
 from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.suggest.compat_keys import with_pod_fixes
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session

@@ -12,7 +12,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.reports.capacity.model import Capacity
-from kschedctl.reports.document import (
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.explain import document as explain
+from kschedctl.reports.explain import screen_tables
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.pending_overview import PendingOverview
+from kschedctl.reports.explain.plugin_context import BackgroundReport
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
@@ -24,19 +30,13 @@ from kschedctl.reports.document import (
     TextLines,
     blocks_for_medium,
 )
-from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.explain import document as explain
-from kschedctl.reports.explain import screen_tables
-from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.pending_overview import PendingOverview
-from kschedctl.reports.explain.plugin_context import BackgroundReport
-from kschedctl.reports.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.simulate import document as simulate
 from kschedctl.reports.simulate.failures import pending_reasons
 from kschedctl.reports.simulate.model import EvictedVictim, Load, PendingGroup, Simulation, WorkloadPlacement
 from kschedctl.reports.simulate.utilization_tables import _share_cell, utilization_blocks
-from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.reports.tone import Tone
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.writers import markdown
 from kschedctl.writers.formats import DisplayOptions, Format

@@ -198,13 +198,13 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "scheduler.framework.runtime": {"Framework.__init__": (_has_old_plugins, "framework:init_framework")},
     "causes.base": {"Remark": (lambda args, _: len(args) > 7, "causes:remark_by_position")},
     "causes.steps.step": {"ChangeStep": (_passes_old_step_fields, "causes:step_as_candidate")},
-    "operations.inspectors": {"inspector": (_passes("suggest"), "pod_search:suggesting_inspector")},
+    "operations.shared.inputs.inspectors": {"inspector": (_passes("suggest"), "pod_search:suggesting_inspector")},
     "live.errors": {"tls_trouble": _renamed("error", "reason")},
     "objects.pod_requests": {
         name: (_passes("in_place_pod_level"), f"framework:{name}")
         for name in ("pod_requests_with_status", "pod_non_zero_requests")
     },
-    "operations.pod_selection": {"overview_of": _renamed("asked", "question")},
+    "operations.shared.inputs.pod_selection": {"overview_of": _renamed("asked", "question")},
     "scheduler.cycle.schedule_one": {
         "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
     },

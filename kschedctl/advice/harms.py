@@ -21,7 +21,7 @@ from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.comparisons.nodes import compare_labels
-from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.managed_labels import is_managed_label
 from kschedctl.causes.steps.description import StepDescription
 from kschedctl.causes.steps.kinds import RESERVED_NODES, FixKind, Harm, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps

@@ -22,13 +22,13 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.pod_trial import PodTrial
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
+from kschedctl.causes.lost_groups import zones_without_new_nodes
 from kschedctl.causes.steps.candidate import CandidateSteps
 from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import Suspect
-from kschedctl.causes.what_changed import WhatChanged
+from kschedctl.causes.steps.suspect import Suspect
+from kschedctl.causes.suspects.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch

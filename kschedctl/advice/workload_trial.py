@@ -21,7 +21,7 @@ from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import FailedSimulation, PodToFix
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import change_step
-from kschedctl.causes.rollouts import without_surge
+from kschedctl.causes.changes.rollouts import without_surge
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.candidate_fix import CandidateFix, Verification, placed_on
 from kschedctl.causes.steps.edits import ObjectPatch

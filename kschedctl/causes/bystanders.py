@@ -13,7 +13,7 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.settings import LoadedCluster
-from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
+from kschedctl.causes.managed_labels import is_maintenance_taint
 from kschedctl.causes.reasons import ReasonGroup, rejected_nodes
 from kschedctl.objects.mismatch import Distance, compare_taints, field_of
 from kschedctl.objects.node import Node, Taint

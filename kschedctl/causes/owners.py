@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from kschedctl.admission.refused_fields import WORKLOAD_FIELDS
 from kschedctl.apiserver.partial_document import is_omitted
 from kschedctl.causes.inherited import FieldSources
-from kschedctl.causes.suspect import value_text
+from kschedctl.causes.steps.suspect import value_text
 from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel

@@ -33,9 +33,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
 from kschedctl.products.platforms import UNDETECTED
-from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import Arguments, Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
+from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.causes.since.compare import StateComparison
     from kschedctl.causes.since.state import RecordedState
-    from kschedctl.causes.suspect import Suspect
+    from kschedctl.causes.steps.suspect import Suspect
     from kschedctl.live.connection import Connection
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
@@ -353,9 +353,9 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def comparison(self) -> StateComparison:
         """The differences from the `earlier` state."""
-        from kschedctl.causes.near_misses import Vocabulary  # only a failure needs these
         from kschedctl.causes.since.compare import StateComparison
         from kschedctl.causes.since.matching import Matching
+        from kschedctl.causes.steps.near_misses import Vocabulary  # only a failure needs these
 
         assert self.earlier is not None
         return StateComparison(Matching(self.earlier, self._state), Vocabulary(self.session, ()).has)

@@ -12,7 +12,7 @@ from msgspec.structs import force_setattr
 
 from kschedctl.causes.base import named
 from kschedctl.objects.report_object import NamedObject, doc
-from kschedctl.reports.cause.settings import with_evidence
+from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.model import API_VERSION, Blocked, BlockedList, Findings, Report, Verdict
 from kschedctl.workloads import WorkloadKey
 

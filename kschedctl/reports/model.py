@@ -14,7 +14,7 @@ from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
 from kschedctl.objects.report_object import doc as doc
-from kschedctl.reports.facts.model import WorkloadFacts
+from kschedctl.reports.blocked_facts import WorkloadFacts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.framework.status import Code as StatusCode
 from kschedctl.simulation.stages import BlockCode

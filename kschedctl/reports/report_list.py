@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.command_target import addressed, live_cluster
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Blocked, BlockedList, Caveat, ClusterSummary, Verdict, VerdictName
-from kschedctl.reports.suggest.fixes import FixReport
 
 
 class ListSummary(ReportObject, frozen=True, kw_only=True):

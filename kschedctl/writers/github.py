@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from itertools import filterfalse
 from pathlib import Path
 
-from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.layout.document import CAVEAT_LABEL
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.ci_annotations import advice_text, diagnosed, finding_annotation

@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 from xml.etree import ElementTree as Xml
 
-from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
+from kschedctl.reports.layout.document import CAVEAT_LABEL
 from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.ci_annotations import advice_text, finding_text

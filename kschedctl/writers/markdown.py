@@ -14,9 +14,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.diagnostic.model import Diagnostic, with_best_alternatives
-from kschedctl.reports.diagnostic.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.diagnostic import Diagnostic, with_best_alternatives
+from kschedctl.reports.layout.document import (
     Checklist,
     Fact,
     FactList,
@@ -29,9 +28,10 @@ from kschedctl.reports.document import (
     TextLines,
     blocks_for_medium,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Cell, CellKind, NodeNames, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
+from kschedctl.reports.layout.table import Cell, CellKind, NodeNames, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case

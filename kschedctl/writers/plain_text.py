@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.reports.diagnostic.model import Diagnostic
-from kschedctl.reports.diagnostic.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
-from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.layout.diagnostic import Diagnostic
+from kschedctl.reports.layout.document import ReportDocument
+from kschedctl.reports.layout.paragraphs import Paragraph, edit_lines, first_cause_passages, further_passages
 
 
 def diagnostic_text(document: ReportDocument) -> str:

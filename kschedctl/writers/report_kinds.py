@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec import Struct
 
-from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import WriterLoaders, writer_loaders
 

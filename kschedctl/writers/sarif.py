@@ -12,8 +12,8 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from kschedctl.findings.registry import all_checks
-from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Gate, GateFinding, ScenarioResult
+from kschedctl.reports.layout.document import CAVEAT_LABEL
 from kschedctl.reports.model import SourcePlace
 from kschedctl.safe_text import safe_json
 from kschedctl.whatif.scenarios.registry import expectation_types

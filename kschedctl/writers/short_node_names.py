@@ -9,9 +9,9 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.reports.charts import NodeGrid
-from kschedctl.reports.diagnostic.model import StepAction
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.charts import NodeGrid
+from kschedctl.reports.layout.diagnostic import StepAction
+from kschedctl.reports.layout.document import (
     EVENT_LABEL,
     RECORDED_LABEL,
     Fact,
@@ -21,9 +21,9 @@ from kschedctl.reports.document import (
     TextLines,
     blocks_for_medium,
 )
-from kschedctl.reports.node_names import LocatedNode, NamedNode, shared_suffix
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import LazyRows, Table
+from kschedctl.reports.layout.node_names import LocatedNode, NamedNode, shared_suffix
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import LazyRows, Table
 
 # Commands, selector values, label values and paths match as a whole. They never equal a node name, so they stay exact.
 _TOKEN: Final = re.compile(r"\b(?:kubectl|kschedctl) .*|\[[^\[\]]*\]|(?:\bhost )?[\w=/-]+(?:\.[\w=/-]+)*")

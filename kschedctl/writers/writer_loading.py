@@ -12,7 +12,7 @@ from importlib import import_module
 from types import MappingProxyType
 from typing import Any, Final, Protocol, TypeVar, cast
 
-from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.safe_text import escape_workflow_commands, safe_text
 from kschedctl.writers.formats import DisplayOptions, Format
 

@@ -6,7 +6,7 @@ from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain_pod
+from kschedctl.operations.explain.api import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
 from tests.support.admission import pod
 from tests.support.builders import admission_context, made, node

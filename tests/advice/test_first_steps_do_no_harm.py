@@ -8,8 +8,8 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
-from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
-from kschedctl.reports.suggest.next_step import step_of_fix
+from kschedctl.reports.diagnostic.next_step import step_of_fix
+from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads.manifest_set import ManifestSet

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.operations import rollout_notes
+from kschedctl.operations.simulate import rollout_notes
 from tests.support import manifests as m
 from tests.support.builders import ZONE, node, pod
 from tests.support.check_clusters import app

@@ -6,7 +6,7 @@ import pytest
 
 from kschedctl.admission.refusal_wording import refusal_wording
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
-from kschedctl.causes.suspect import field_label
+from kschedctl.causes.steps.suspect import field_label
 from tests.support import cli, kueue
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m

@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl.causes.naming import NamedNodes
 from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.symptom import filter_rejection
+from kschedctl.causes.symptoms.symptom import filter_rejection
 from kschedctl.objects.phrases import as_clause
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from tests.support import manifests as m

@@ -11,7 +11,7 @@ import pytest
 
 from commands.errors import run_guarded
 from kschedctl.errors import InputError
-from kschedctl.operations.sweep_results_file import SweepResultsFile
+from kschedctl.operations.sweep.results_file import SweepResultsFile
 from kschedctl.sources.content import Input
 from tests.support import cli
 from tests.support.builders import node, pod

@@ -9,7 +9,7 @@ import junitparser
 import pytest
 import yaml
 
-from kschedctl.operations.gate import gate
+from kschedctl.operations.gate.api import gate
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.whatif.scenarios.scenario import scenario_schema
@@ -38,7 +38,7 @@ def render(run, reports_by_files, monkeypatch):
             reports_by_files[tuple(files)] = gate(files, *arguments, **options)
         return reports_by_files[tuple(files)]
 
-    monkeypatch.setattr(sys.modules["kschedctl.operations.gate"], "gate", gate_once)
+    monkeypatch.setattr(sys.modules["kschedctl.operations.gate.api"], "gate", gate_once)
     return run
 
 

@@ -102,7 +102,7 @@ def test_help_imports_nothing_heavy(module):
         "kschedctl.scheduler.dra.cel",
         "kschedctl.scheduler.gangs.queue_run",
         "kschedctl.scheduler.preemption.select_victims",
-        "kschedctl.operations.simulate",
+        "kschedctl.operations.simulate.api",
         "kschedctl.reports.explain.charts",
         "kschedctl.reports.simulate.model",
         "kschedctl.scheduler.queue.event_loop",

@@ -9,7 +9,7 @@ import networkx as nx
 import pytest
 import yaml
 
-from kschedctl.operations.preempt import evaluate_preemption
+from kschedctl.operations.preempt.api import evaluate_preemption
 from kschedctl.scheduler.dra import search
 from tests.support.builders import node, pod
 from tests.support.input_files import write_yaml
@@ -295,7 +295,7 @@ def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
         made.append(one.pod.name)
         return evaluate_preemption(one, **options)
 
-    monkeypatch.setattr("kschedctl.operations.preempt.evaluate_preemption", counted)
+    monkeypatch.setattr("kschedctl.operations.preempt.api.evaluate_preemption", counted)
     result = run("preempt", "--graph", "g.dot", "-c", write_yaml("cluster.yaml", MIXED))
     assert (tmp_path / "g.dot").read_text().startswith("digraph evictions {")
     assert len(made) == len(set(made)) > 1

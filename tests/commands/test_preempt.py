@@ -249,7 +249,7 @@ class TestGraph:
 
 def test_python_api_result_equals_json_output(run):
     from kschedctl.operations.cluster import Cluster
-    from kschedctl.operations.preempt import preempt
+    from kschedctl.operations.preempt.api import preempt
     from kschedctl.scheduler.cycle.options import SchedulingOptions
 
     folder = f"fixtures/{CASES['cascade']}"

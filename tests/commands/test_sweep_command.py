@@ -8,7 +8,7 @@ import jsonschema
 import pytest
 import yaml
 
-from kschedctl.operations import sweep as asking
+from kschedctl.operations.sweep import api as asking
 from kschedctl.parallel import WorkerError
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.sweep.model import SweepReport
@@ -126,7 +126,7 @@ def test_internal_error_in_one_scenario_does_not_stop_the_others(sweep_of, monke
         asked.append(1)
         raise ZeroDivisionError("once")
 
-    monkeypatch.setattr("kschedctl.operations.sweep_trials.simulate_without_report", run_of)
+    monkeypatch.setattr("kschedctl.operations.sweep.trials.simulate_without_report", run_of)
     result = sweep_of([{"seeds": [1, 2]}], "-o", "json")
     assert [trial["error"] for trial in trials_of(result)] == ["internal error: ZeroDivisionError: once"] * 2
     assert (result.code, len(asked)) == (2, 2)
@@ -168,7 +168,7 @@ def test_resume_reuses_saved_results(sweep_of, tmp_path, monkeypatch):
     assert trials_of(again) == trials_of(first)
     assert json.loads(again.out)["resumed"] == 1
     monkeypatch.setattr(
-        "kschedctl.operations.sweep_trials.simulate_without_report", None
+        "kschedctl.operations.sweep.trials.simulate_without_report", None
     )  # no trial may run from here on
     more = sweep_of([{"name": "tie", "seeds": [3, 2]}], *resumed)
     assert [trial["values"] for trial in trials_of(more)] == [["3"], ["2"]]

@@ -7,12 +7,12 @@ from msgspec import defstruct
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, ComparisonCause, FixOrder, Remark
-from kschedctl.causes.omissions import InputOmission
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.symptoms.omissions import InputOmission
 from kschedctl.reports.cause.build import cause_report
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support.builders import old

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 import kschedctl
-from kschedctl.operations.pod_selection import overview_of, requests_for_pending_pods
+from kschedctl.operations.shared.inputs.pod_selection import overview_of, requests_for_pending_pods
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.report_kinds import REPORT_KINDS

@@ -7,8 +7,8 @@ import pytest
 
 from kschedctl import CapacityQuestion, DrainQuestion, SimulationQuestion, capacity, drain, simulate
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain, explain_pod
-from kschedctl.operations.gate import gate
+from kschedctl.operations.explain.api import explain, explain_pod
+from kschedctl.operations.gate.api import gate
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.sources.snapshot import Header, Snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot

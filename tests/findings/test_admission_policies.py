@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.cel import policy_scope
-from kschedctl.operations import manifests
+from kschedctl.operations.shared.inputs import manifests
 from tests.support import manifests as m
 from tests.support.cli import exit_code
 from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, report_of, service

@@ -13,8 +13,8 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain_pod
-from kschedctl.operations.preempt import preempt_pod
+from kschedctl.operations.explain.api import explain_pod
+from kschedctl.operations.preempt.api import preempt_pod
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.explain.sentences import verdict
 from kschedctl.reports.preempt.sentences import verdict as preempt_verdict

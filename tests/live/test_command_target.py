@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl.reports.command_target import for_other_readers, with_context
-from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import ClusterSummary
 from tests.support import cli
 from tests.support import manifests as m

@@ -14,7 +14,7 @@ from kschedctl import Cluster, SimulationQuestion, explain
 from kschedctl.admission.dry_run import ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live import Connection
-from kschedctl.operations.apply_changes import with_changes_applied
+from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.whatif.changes.changes import Delete, Scale
 from tests.support import cli
 from tests.support import manifests as m

@@ -9,7 +9,7 @@ import pytest
 
 from kschedctl.live import Connection, read_cluster, take_snapshot
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain_pending
+from kschedctl.operations.explain.api import explain_pending
 from kschedctl.sources.reduction import reduce_object
 from tests.support.live.server import DATA
 

@@ -19,8 +19,8 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
-from kschedctl.operations.preempt import preempt_pending
+from kschedctl.operations.explain.api import explain, explain_existing, explain_pending, explain_pod
+from kschedctl.operations.preempt.api import preempt_pending
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.whatif.changes.changes import Cordon

@@ -107,7 +107,7 @@ def test_feature_gates_without_effect_are_not_reported(candidate):
 
 
 def test_large_cluster_reports_that_feature_gate_may_change_result(monkeypatch):
-    monkeypatch.setattr("kschedctl.operations.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
+    monkeypatch.setattr("kschedctl.operations.explain.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
     tolerant = pod("p", tolerations=[_LEVEL])
 
     (note,) = surprises([_TAINTED], tolerant, "--kubernetes-version", "1.35")

@@ -7,10 +7,10 @@ import pytest
 
 from commands import main
 from kschedctl.reports.capacity import document as capacity
-from kschedctl.reports.charts import CurveChart, NodeGrid, UtilizationStrips
-from kschedctl.reports.document import DocumentContext
 from kschedctl.reports.drain import document as drain
 from kschedctl.reports.explain import document as explain
+from kschedctl.reports.layout.charts import CurveChart, NodeGrid, UtilizationStrips
+from kschedctl.reports.layout.document import DocumentContext
 from kschedctl.reports.simulate import document as simulate
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.support.builders import node, pod

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from commands import main
-from kschedctl.reports.charts import BarChart, CurveChart, NodeGrid, StackedBars, TreeChart
 from kschedctl.reports.compare.charts import build_charts as compare_figures
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.drain.charts import build_charts as drain_figures
@@ -15,12 +14,13 @@ from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.explain.charts import build_charts as explain_figures
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_group_charts import group_panels
+from kschedctl.reports.layout.charts import BarChart, CurveChart, NodeGrid, StackedBars, TreeChart
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.preempt.charts import build_charts as preempt_figures
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.simulate.charts import build_charts as simulate_figures
 from kschedctl.reports.simulate.model import QueueReport, QueueSample, Simulation, TimelineEvent
 from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
-from kschedctl.reports.tone import Tone
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import node, pod
 

@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit, Statement, StepAction
+from kschedctl.reports.layout.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.table import Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.table import Column, Row, Table
-from kschedctl.reports.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article
 from kschedctl.writers.markdown import markdown_pieces

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.wording.follow_up import follow_up_command
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ import pytest
 
 from kschedctl import CapacityQuestion, DrainQuestion, SimulationQuestion, capacity, drain, simulate
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain
-from kschedctl.operations.preempt import preempt
-from kschedctl.reports.header import header_line
-from kschedctl.reports.sentences import format_duration
+from kschedctl.operations.explain.api import explain
+from kschedctl.operations.preempt.api import preempt
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import format_duration
 from tests.support.fixture_files import TEST_DATA
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.reports.lower_bound import optimal_plan_sentence
+from kschedctl.reports.wording.lower_bound import optimal_plan_sentence
 from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.releases import deployment

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.reports.requeue_events import requeue_cause_text, requeue_event_texts, retry_clause
+from kschedctl.reports.wording.requeue_events import requeue_cause_text, requeue_event_texts, retry_clause
 from kschedctl.scheduler.framework.cluster_event import Action, Resource
 from kschedctl.scheduler.framework.versions import SUPPORTED
 from kschedctl.scheduler.queue.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory

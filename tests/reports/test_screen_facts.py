@@ -4,7 +4,7 @@ import pytest
 
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.reports.cause.settings import setting_rows
+from kschedctl.reports.cause_settings import setting_rows
 from kschedctl.reports.model import Blocked, BlockedCause
 from tests.support import cli
 from tests.support import manifests as m

@@ -10,7 +10,7 @@ from kschedctl.reports.explain.model import (
     Victim,
 )
 from kschedctl.reports.explain.sentences import preemption_text
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from commands.output import _MAX_WIDTH
 from kschedctl.cel import budget as cel_budget
 from kschedctl.kueue.quota_tree import MAX_COHORT_DEPTH
 from kschedctl.objects.quantity import MAX_DIGITS
-from kschedctl.operations.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
+from kschedctl.operations.explain.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
 from kschedctl.scheduler.dra import search
 from kschedctl.sources import content, yaml_builder
 from kschedctl.sources.object_collector import _MAX_LIST_DEPTH

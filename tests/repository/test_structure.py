@@ -42,6 +42,16 @@ def test_there_are_no_import_cycles():
     sorter.prepare()  # raises CycleError, which lists the cycle
 
 
+@pytest.mark.parametrize(
+    ("package", "lowest"), [("causes", {"steps"}), ("reports", {"layout"}), ("operations", set())]
+)
+def test_modules_beside_the_folders_lie_below_the_topics(package, lowest):
+    root = ROOT / "kschedctl" / package
+    folders = {path.parent.name for path in root.glob("*/__init__.py")}
+    source = "".join(path.read_text() for path in root.glob("*.py"))
+    assert folders & set(re.findall(rf"from kschedctl\.{package}\.(\w+)", source)) == lowest
+
+
 def enforced_layers(contract):
     contracts = ConfigParser()
     contracts.read(ROOT / ".importlinter")

@@ -28,8 +28,8 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.operations.blocked_pods import CandidateFinder
-from kschedctl.operations.pod_questions import fixes_for_one_cycle
+from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
+from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
 from kschedctl.scheduler.cycle.decision import Outcome

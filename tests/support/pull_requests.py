@@ -5,7 +5,7 @@ from pathlib import Path
 import yaml
 
 import kschedctl
-from kschedctl.operations.simulate import SimulationQuestion, simulate_without_report
+from kschedctl.operations.simulate.api import SimulationQuestion, simulate_without_report
 from kschedctl.sources.list_writer import save_list
 from kschedctl.whatif.manifests import load_manifests
 from tests.support import manifests as m

@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl import Cluster, OverviewQuestion, capacity_overview
-from kschedctl.causes.witnessed_changes import NodeChanges
-from kschedctl.operations import pool_plan
-from kschedctl.operations.risks import ClusterRisks
+from kschedctl.causes.suspects.witnessed_changes import NodeChanges
+from kschedctl.operations.check.risks import ClusterRisks
+from kschedctl.operations.plan import replace_pool as pool_plan
 from kschedctl.scheduler.cache.undo_journal import Journal
 from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
 from kschedctl.scheduler.volumes import cluster_storage
@@ -46,7 +46,7 @@ def two_pools(seed):
 
 
 def checking_everything_again(monkeypatch):
-    module = import_module("kschedctl.operations.check")
+    module = import_module("kschedctl.operations.check.api")
     check = module._check
     monkeypatch.setattr(module, "_check", lambda *arguments, only_verdict=False: check(*arguments))
     monkeypatch.setattr(ClusterRisks, "found_so_far", lambda *_: [])

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.drain import DrainQuestion, drain
+from kschedctl.operations.drain.api import DrainQuestion, drain
 from kschedctl.operations.scheduler import scheduler_of
-from kschedctl.reports.document import DocumentContext
 from kschedctl.reports.drain.document import document
+from kschedctl.reports.layout.document import DocumentContext
 from tests.support.builders import HOST, made, node, pod
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}

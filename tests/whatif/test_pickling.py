@@ -15,7 +15,7 @@ from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import read_cases
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain
+from kschedctl.operations.explain.api import explain
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
 from kschedctl.scheduler.cycle.decision import Decision, Outcome

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.simulate import SimulationQuestion, simulate
+from kschedctl.operations.simulate.api import SimulationQuestion, simulate
 from kschedctl.simulation.modes import RolloutMode
 from tests.support.builders import node, pod
 

@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.document import (
     Fact,
     FactList,
     Headline,
@@ -13,9 +13,9 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, NodeNames, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.markdown import escape_markdown, markdown_pieces
 

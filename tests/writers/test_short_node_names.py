@@ -3,10 +3,10 @@
 import pytest
 
 from kschedctl.objects.phrases import nodes_phrase
-from kschedctl.reports.document import EVENT_LABEL, FactList, Headline, ReportDocument
-from kschedctl.reports.node_names import NamedNode, count_by_pool_or_zone, shared_suffix
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import EVENT_LABEL, FactList, Headline, ReportDocument
+from kschedctl.reports.layout.node_names import NamedNode, count_by_pool_or_zone, shared_suffix
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.short_node_names import with_short_node_names
 
 SUFFIX = ".eu-west-1.compute.internal"

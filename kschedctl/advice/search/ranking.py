@@ -24,7 +24,7 @@ from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.description import gives_way
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk, Trait
 from kschedctl.causes.steps.step import ChangeStep, changes_of
-from kschedctl.causes.suspect import SuspectField
+from kschedctl.causes.steps.suspect import SuspectField
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.quantity import parse_quantity

@@ -20,7 +20,7 @@ from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import WITNESSES, SuspectField, Tokens
+from kschedctl.causes.steps.suspect import WITNESSES, SuspectField, Tokens
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.json_patch import (
     Operation,

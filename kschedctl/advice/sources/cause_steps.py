@@ -27,7 +27,7 @@ from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import Suspect
+from kschedctl.causes.steps.suspect import Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation, fitted_patch
 from kschedctl.simulation.stages import BlockReason

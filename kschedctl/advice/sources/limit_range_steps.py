@@ -19,7 +19,7 @@ from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import SuspectField, Tokens
+from kschedctl.causes.steps.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.json_patch import (
     add_op,

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import RUNS_FOR_ORDERS, Trials
-from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools
+from kschedctl.causes.lost_groups import nodes_of_failing_groups, retired_pools
 from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.karpenter_labels import NODE_POOL

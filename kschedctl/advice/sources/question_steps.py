@@ -20,8 +20,8 @@ from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.causes.pools.lost_groups import retired_pools
-from kschedctl.causes.rollouts import without_surge
+from kschedctl.causes.changes.rollouts import without_surge
+from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of

@@ -23,14 +23,14 @@ from kschedctl.advice.question import FailedSimulation, Failures, TrialQuestion
 from kschedctl.advice.sources.workload_steps import widened_to_peers
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
-from kschedctl.causes.bisection import smallest_set
-from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
+from kschedctl.causes.steps.suspect import WITNESSES, Suspect, naming_owner, together
+from kschedctl.causes.suspects.bisection import smallest_set
+from kschedctl.causes.suspects.differences import in_one_patch
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch

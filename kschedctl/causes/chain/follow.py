@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, WaitChain, WaitLink
-from kschedctl.causes.blocked_cluster import BlockedCluster
+from kschedctl.causes.chain.blocked_cluster import BlockedCluster
 from kschedctl.causes.chain.links import LINKS
 from kschedctl.causes.chain.states import WorkloadStates
 

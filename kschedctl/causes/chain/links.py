@@ -18,9 +18,9 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS
+from kschedctl.causes.agents.node_agents import AgentFault, csi_agents, csi_provisioners, network_agents
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.chain.states import WorkloadStates
-from kschedctl.causes.nodes.node_agents import AgentFault, csi_agents, csi_provisioners, network_agents
 from kschedctl.causes.pods.awaited_pods import lasting_workloads
 from kschedctl.causes.pools.autoscalers import AutoscalerDown
 from kschedctl.causes.reasons import main_reason, narrow

@@ -13,7 +13,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
-from kschedctl.causes.blocked_cluster import BlockedCluster
+from kschedctl.causes.chain.blocked_cluster import BlockedCluster
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.causes.refusals import with_recorded_rule

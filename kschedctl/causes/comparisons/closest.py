@@ -23,10 +23,10 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.causes.comparisons import devices, nodes, pods, pools, volumes
+from kschedctl.causes.comparisons.witnesses import Witnesses
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.karpenter import NodePool

@@ -24,7 +24,7 @@ from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.resources.lost_devices import lost_devices
-from kschedctl.causes.suspect import value_text
+from kschedctl.causes.steps.suspect import value_text
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch

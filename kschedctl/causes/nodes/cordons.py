@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.causes.naming import NamedNodes, kubectl_command
-from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, Reference

@@ -13,7 +13,7 @@ from typing import Final, cast
 
 import numpy as np
 
-from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.managed_labels import is_managed_label
 from kschedctl.causes.nodes.taint_fixes import is_reserving_taint, untolerated_taints
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext

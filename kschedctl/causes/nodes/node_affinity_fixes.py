@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.managed_labels import is_managed_label
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference

@@ -17,10 +17,10 @@ import msgspec
 import numpy as np
 
 from kschedctl.causes.facts import is_movable
-from kschedctl.causes.nodes.managed_labels import is_maintenance_taint, is_managed_label
+from kschedctl.causes.lost_groups import retired_pools
+from kschedctl.causes.managed_labels import is_maintenance_taint, is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.causes.nodes.node_state import FAULT_REPAIRS
-from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference

@@ -19,7 +19,7 @@ from kschedctl.causes.naming import titles
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.suspect import REQUIRED
+from kschedctl.causes.steps.suspect import REQUIRED
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names

@@ -17,7 +17,7 @@ from kschedctl.causes.stages.controllers import ReplicasTogether
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.causes.suspect import value_text
+from kschedctl.causes.steps.suspect import value_text
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, to_document
 from kschedctl.objects.phrases import format_names

@@ -17,7 +17,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.managed_labels import is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import label_node_step
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext

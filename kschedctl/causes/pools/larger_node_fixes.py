@@ -12,8 +12,8 @@ from math import ceil
 from typing import Final
 
 from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
+from kschedctl.causes.lost_groups import zones_without_new_nodes
 from kschedctl.causes.nodes.node_affinity_fixes import selected_label_keys
-from kschedctl.causes.pools.lost_groups import zones_without_new_nodes
 from kschedctl.causes.pools.new_node_fixes import (
     needs_several_zones,
     new_node_objects,

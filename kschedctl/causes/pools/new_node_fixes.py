@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.causes.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.causes.nodes.taint_fixes import untolerated_taints
-from kschedctl.causes.pools.lost_groups import nodes_of_failing_groups, retired_pools, zones_without_new_nodes
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation

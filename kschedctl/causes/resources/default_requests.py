@@ -18,7 +18,7 @@ from kschedctl.causes.resources.request_parts import sum_requests
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.suspect import SuspectField
+from kschedctl.causes.steps.suspect import SuspectField
 from kschedctl.objects.json_patch import add_with_parents, to_document
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.units import format_resource_amount

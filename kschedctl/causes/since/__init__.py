@@ -8,5 +8,5 @@ new taint on its node pool.
 3. `culprits` bisects the differences. For each trial simulation, `rewind` builds the cluster with some undone.
 4. `restorations` has the fix that a user can apply, here the removal of the taint.
 
-The simulations themselves are run by `kschedctl.operations.since`.
+The simulations themselves are run by `kschedctl.operations.shared.since`.
 """

@@ -15,12 +15,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.differences import undone_differences
 from kschedctl.causes.since import restorations
 from kschedctl.causes.since.difference import Edit, StateDifference
 from kschedctl.causes.since.fields import CONDITION_TAINTS, comparable_fields
 from kschedctl.causes.since.matching import Matching, node_of, on_node, pool_and_zone
-from kschedctl.causes.suspect import SuspectField
+from kschedctl.causes.steps.suspect import SuspectField
+from kschedctl.causes.suspects.differences import undone_differences
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs

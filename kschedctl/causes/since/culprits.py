@@ -13,9 +13,9 @@ from enum import IntEnum
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from kschedctl.causes.bisection import Passes, smallest_set
 from kschedctl.causes.since.difference import StateDifference
 from kschedctl.causes.since.restorations import is_reported
+from kschedctl.causes.suspects.bisection import Passes, smallest_set
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from kschedctl.causes.suspect import Suspect, SuspectField
+from kschedctl.causes.steps.suspect import Suspect, SuspectField
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
 

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.since.difference import StateDifference
 from kschedctl.causes.since.matching import shared_labels
-from kschedctl.causes.suspect import Suspect, SuspectField, naming_owner, together
+from kschedctl.causes.steps.suspect import Suspect, SuspectField, naming_owner, together
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta, TopLevel

@@ -19,11 +19,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.quota import total_usage
-from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.since.difference import Edit, StateDifference
 from kschedctl.causes.since.fields import CONDITION_TAINTS
 from kschedctl.causes.since.rewind_pods import rewind_pods, with_old_template_values
 from kschedctl.causes.since.state import RecordedState
+from kschedctl.causes.suspects.differences import in_one_patch
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota

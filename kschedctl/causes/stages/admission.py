@@ -19,7 +19,7 @@ from kschedctl.causes.stages.base import SettledState, StageCause
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.suspect import value_text
+from kschedctl.causes.steps.suspect import value_text
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.json_patch import add_op, pointer, split_pointer, to_document, value_at
 from kschedctl.objects.phrases import format_names

@@ -16,7 +16,7 @@ from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.causes.suspect import SuspectField
+from kschedctl.causes.steps.suspect import SuspectField
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value

@@ -17,10 +17,10 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.near_misses import Vocabulary, near_misses
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec

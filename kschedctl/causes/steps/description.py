@@ -13,7 +13,7 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
-    from kschedctl.causes.suspect import SuspectField
+    from kschedctl.causes.steps.suspect import SuspectField
 
 
 class StepDescription(Struct, frozen=True, kw_only=True):

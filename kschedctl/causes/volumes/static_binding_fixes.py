@@ -16,7 +16,7 @@ from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
-from kschedctl.causes.suspect import value_text
+from kschedctl.causes.steps.suspect import value_text
 from kschedctl.causes.volumes.claim_sources import ClaimSource
 from kschedctl.causes.volumes.pv_corrections import is_oversized_for, pv_corrections
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document

@@ -11,11 +11,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.near_misses import closest_value
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.near_misses import closest_value
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,

@@ -9,29 +9,31 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.capacity.subject import capacity_answer, capacity_subject
-from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
-    Block,
-    DocumentContext,
-    FactList,
-    MediaSpecificBlock,
-    ReasonsTable,
-    ReportDocument,
-)
 from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
 from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.key_figures import capacity_key_figures
-from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
+from kschedctl.reports.layout.charts import NodeGrid, NodeGroup
+from kschedctl.reports.layout.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    KeyFigure,
+    MediaSpecificBlock,
+    ReasonsTable,
+    ReportDocument,
+)
+from kschedctl.reports.layout.key_figures import problem_figure
+from kschedctl.reports.layout.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
     scale_up_figures,
 )
+from kschedctl.reports.simulate.key_figures import utilization_figures
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.wording.header import already_pending_facts, header_line
 
 _MAX_ROWS: Final = 20
 _MAX_MARKDOWN_ROWS: Final = 100
@@ -142,3 +144,14 @@ def _nodes_table(report: Capacity) -> Table:
         OutputMedium.MARKDOWN: min(_MAX_MARKDOWN_ROWS, nodes_with_capacity),
     }
     return Table(table.columns, table.rows, row_noun="node", limits=row_limits)
+
+
+def capacity_key_figures(report: Capacity) -> list[KeyFigure]:
+    """Count the additional pods and the nodes that take them."""
+    bound_qualifier = "" if report.limit is None else "at least "
+    return [
+        KeyFigure("Additional pods", f"{bound_qualifier}{sum(pod.fits for pod in report.pods)}"),
+        KeyFigure("Nodes used", f"{sum(node.total > 0 for node in report.nodes)} of {len(report.nodes)}"),
+        *problem_figure("Short of the target", report.target.missing if report.target else 0),
+        *utilization_figures(report.load),
+    ]

@@ -13,6 +13,7 @@ from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -24,7 +25,6 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
 

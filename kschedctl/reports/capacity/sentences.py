@@ -9,7 +9,7 @@ from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 MAX_WORKLOAD_COLUMNS: Final = 4
 """With more workloads than this, they get their own table."""

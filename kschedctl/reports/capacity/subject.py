@@ -11,12 +11,12 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import stored_entry
+from kschedctl.reports.wording.sentences import join_names
 
 
 def capacity_answer(report: Capacity) -> Answer:

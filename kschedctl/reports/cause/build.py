@@ -46,7 +46,7 @@ def cause_report(cause: BlockCause) -> RootCause:
 
 def cause_of_reasons(reasons: Sequence[ReasonGroup]) -> RootCause | None:
     """Return the cause for a report that has only the reasons, such as one of an earlier release."""
-    from kschedctl.causes.symptom import filter_rejection  # only a failure needs it
+    from kschedctl.causes.symptoms.symptom import filter_rejection  # only a failure needs it
 
     return cause_report(filter_rejection(reasons)) if reasons else None
 

@@ -8,12 +8,13 @@ from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
 from kschedctl.reports.check.subject import risks_by_cause, with_risks
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.document import (
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.charts import PoolChart, ShareChange
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
@@ -24,11 +25,10 @@ from kschedctl.reports.document import (
     ReportDocument,
     Section,
 )
-from kschedctl.reports.grouping import grouped
-from kschedctl.reports.header import header_line
-from kschedctl.reports.output_media import UNLIMITED, OutputMedium
-from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.wording.header import header_line
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 
 _HEAT: Final = dict(zip(RiskEffect, (1.0, 1.0, 0.6, 0.4, 0.2), strict=True))

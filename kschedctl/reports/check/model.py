@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.model import (
     BlockedCause,
     Caveat,
@@ -20,7 +21,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.simulation.modes import FailMode

@@ -8,16 +8,16 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, join_with_or
-from kschedctl.reports.cause.settings import with_evidence
+from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.model import Diagnostic, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
-from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
+from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Blocked, BlockedCause
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 
 def risks_by_cause(report: Check) -> list[list[WorkloadRisk]]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, StackedBars
 from kschedctl.reports.compare.model import SideBySide
-from kschedctl.reports.explain.rejection_reasons import natural_key
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.charts import Chart, NodeGrid, NodeGroup, StackedBars
+from kschedctl.reports.layout.node_names import natural_key
+from kschedctl.reports.layout.tone import Tone
 
 
 def build_charts(report: SideBySide) -> list[Chart]:

@@ -13,12 +13,12 @@ from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
 from kschedctl.reports.compare.subject import compare_answer, compare_subject
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import DocumentContext, FactList, ReportDocument
-from kschedctl.reports.header import already_pending_facts
-from kschedctl.reports.key_figures import compare_key_figures
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.placeholders import node_placeholder
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.layout.document import DocumentContext, FactList, KeyFigure, ReportDocument
+from kschedctl.reports.layout.key_figures import count_figure
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.placeholders import node_placeholder
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.wording.header import already_pending_facts
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
@@ -123,3 +123,11 @@ def _balance_rows(balance: Balance | None) -> dict[str, str]:
                 rows[f"{balance.resource}: {title}"] = change_phrase(*(f"{share:.0%}" for share in fraction_range))
         rows[f"{balance.resource}: largest free"] = balance.largest_free_text
     return rows
+
+
+def compare_key_figures(report: SideBySide) -> list[KeyFigure]:
+    """Count the scheduled pods on each side."""
+    return [
+        *(KeyFigure(f"Pods scheduled: {side.label}", f"{side.placed} of {side.wanted}") for side in report.sides),
+        count_figure("Pods that differ", len(report.moved)),
+    ]

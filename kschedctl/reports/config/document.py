@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kschedctl.reports.config.model import ConfigurationVerdict
-from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.tone import Tone
 
 
 def documents(reports: Iterable[ConfigurationVerdict], context: DocumentContext) -> Iterator[ReportDocument]:

@@ -16,13 +16,13 @@ from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, Failure
 from kschedctl.reports.explain.node_rejections import group_node_rejections
-from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.lower_bound import round_lower_bound
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.reports.wording.lower_bound import round_lower_bound
 from kschedctl.scheduler.cache.node_table import node_allocatable
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization, is_tainted_control_plane

@@ -6,28 +6,30 @@ from collections.abc import Iterable, Iterator
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
-from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks
 from kschedctl.reports.consolidation.subject import shrink_answer, shrink_subject
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
+from kschedctl.reports.drain.scale_down import scale_down_by_reason
+from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.layout.charts import Chart
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
+    KeyFigure,
     ReasonsTable,
     ReportDocument,
 )
-from kschedctl.reports.drain.scale_down import scale_down_by_reason
-from kschedctl.reports.free_capacity.node_grid import capacity_charts
-from kschedctl.reports.header import header_line
-from kschedctl.reports.key_figures import consolidation_key_figures
+from kschedctl.reports.layout.key_figures import count_figure
+from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Table, TableBuilder
 from kschedctl.reports.plan.document import requirement_rows
-from kschedctl.reports.prices import format_price
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.failures import pending_reasons
+from kschedctl.reports.simulate.key_figures import utilization_figures
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, NodeNames, Table, TableBuilder
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.prices import format_price
+from kschedctl.reports.wording.sentences import join_names
 
 
 def documents(reports: Iterable[Consolidation], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -136,3 +138,13 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
     if report.trials:
         limit_note = "" if report.all_tried else "; raise --trials to search further"
         yield ("search", f"{plural(report.trials, 'removal order')} simulated{limit_note}")
+
+
+def consolidation_key_figures(report: Consolidation) -> list[KeyFigure]:
+    """Sum up the removed nodes and the savings."""
+    return [
+        KeyFigure("Nodes to remove", f"{len(report.nodes)} of {report.total}"),
+        *([KeyFigure("Savings per hour", format_price(report.cost - report.cost_after))] if report.priced else []),
+        count_figure("Pods moved", report.moved),
+        *utilization_figures(report.load),
+    ]

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -20,10 +21,9 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
-from kschedctl.reports.plan_safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
-from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
+from kschedctl.reports.plan.safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.workloads.right_sizing import RemarkReason
 
 HoldName = Literal[

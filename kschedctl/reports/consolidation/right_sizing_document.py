@@ -17,10 +17,10 @@ from kschedctl.reports.consolidation.model import (
     ResizedWorkload,
     RightSizingReport,
 )
-from kschedctl.reports.document import Block, MediaSpecificBlock
-from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
-from kschedctl.reports.prices import format_price
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.document import Block, MediaSpecificBlock
+from kschedctl.reports.layout.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.wording.prices import format_price
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 
 _MOST_OF_THE_SAVING: Final = 0.8

@@ -11,19 +11,19 @@ from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences, right_sizing_step
-from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
-from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.lower_bound import lower_bound_text, optimal_plan_sentence, room_for_saving_sentence
-from kschedctl.reports.next_steps import failure_step
-from kschedctl.reports.node_names import failure_phrase
+from kschedctl.reports.layout.diagnostic import NextStep, StepAction
+from kschedctl.reports.layout.node_names import failure_phrase
+from kschedctl.reports.plan.safety import BareMinimum, exposure_text, safety_sentences
 from kschedctl.reports.plan.subject import state_in_plan, without_step
 from kschedctl.reports.plan.warnings import except_pinned_steps, safe_plan_command, scope_warnings
-from kschedctl.reports.plan_safety import BareMinimum, exposure_text, safety_sentences
-from kschedctl.reports.prices import format_price
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import blocked_of_groups
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.lower_bound import lower_bound_text, optimal_plan_sentence, room_for_saving_sentence
+from kschedctl.reports.wording.next_steps import failure_step
+from kschedctl.reports.wording.prices import format_price
+from kschedctl.reports.wording.sentences import join_names
 
 _NO_REMOVAL: Final = "No node can be removed"
 _NO_SAFE_REMOVAL: Final = "No node can be removed if the cluster is to survive a node loss as it does today"

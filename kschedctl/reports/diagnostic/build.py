@@ -16,11 +16,11 @@ from kschedctl.reports.diagnostic.findings import (
     is_mistake,
     ranked_doubts,
 )
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
+from kschedctl.reports.layout.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.tone import Tone
 
 
 def with_diagnostic(
@@ -57,7 +57,7 @@ def with_diagnostic(
         warnings.append(subject.autoscale_hint)
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
     if diagnostic.leading_index is not None:
-        from kschedctl.reports.facts.tables import with_fact_tables  # only a failure needs it
+        from kschedctl.reports.diagnostic.fact_tables import with_fact_tables  # only a failure needs it
 
         document = with_fact_tables(document, answer.blocked[diagnostic.leading_index], answer, diagnostic.evidence)
     return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
@@ -165,7 +165,7 @@ def _untested_steps(caveat: Caveat, statement: Statement, answer: Answer) -> lis
 def _fix_steps(answer: Answer) -> list[NextStep]:
     if not answer.fixes:
         return []
-    from kschedctl.reports.suggest.next_step import step_of_fix  # most passes have no fix
+    from kschedctl.reports.diagnostic.next_step import step_of_fix  # most passes have no fix
 
     return [step_of_fix(fix) for fix in answer.shown_fixes]
 

@@ -9,13 +9,13 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.cause.settings import setting_location
+from kschedctl.reports.cause_settings import setting_location
 from kschedctl.reports.diagnostic.findings import advised_step, finding_statement
-from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name, waits_for_own_pod
 from kschedctl.reports.grouping import grouped, taking_turns
+from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 _MAX_NAMES: Final = 3
 _ROOT_STATES: Final = {

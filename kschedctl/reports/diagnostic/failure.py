@@ -10,14 +10,14 @@ from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import as_clause, lower_first
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.cause.settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
+from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement, StepAction
+from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.suggest.fixes import FixReport, RemedyChange
-from kschedctl.reports.suggest.next_step import step_of_fix
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:

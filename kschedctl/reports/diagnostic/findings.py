@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
-from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.grouping import taking_turns
+from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import BlockedCause, Caveat, SimulatedAnswer
 
 

@@ -8,9 +8,9 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.diagnostic.model import NextStep, Statement
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.sources.completeness import PARTIAL_INPUT
 
 VERSION_DOUBTS: Final = ("unknown-version", "version-assumed")

@@ -8,19 +8,19 @@ from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import Chart, StackedBars, TreeBranch, TreeChart
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, DrainedPod
-from kschedctl.reports.free_capacity.eligible_nodes import eligible_for_any_pod
+from kschedctl.reports.drain.upgrade_document import upgrade_charts
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.charts import Chart, StackedBars, TreeBranch, TreeChart
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.simulate.failures import eligible_for_any_pod
 from kschedctl.reports.simulate.model import EvictedVictim
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.pool_chart import pool_charts, pool_loads
 from kschedctl.reports.simulate.sentences import replacement_outcome_text
 from kschedctl.reports.simulate.timeline_charts import timeline_charts
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.upgrade.document import upgrade_charts
 
 _MAX_COLORS: Final = 9
 _MAX_TREE_PODS: Final = 500

@@ -10,33 +10,35 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
-    Block,
-    DocumentContext,
-    FactList,
-    MediaSpecificBlock,
-    ReportDocument,
-)
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.charts import build_charts
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts
 from kschedctl.reports.drain.subject import drain_answer, drain_subject
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.key_figures import drain_key_figures
-from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.drain.upgrade_document import step_table, upgrade_facts
+from kschedctl.reports.layout.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    KeyFigure,
+    MediaSpecificBlock,
+    ReportDocument,
+)
+from kschedctl.reports.layout.key_figures import count_figure, problem_figure
+from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames, Row, Table, TableBuilder
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
     scale_up_figures,
 )
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.failures import pending_reasons
+from kschedctl.reports.simulate.key_figures import pod_problem_figures, utilization_figures
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.pod_groups import group_blocks
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table, TableBuilder
-from kschedctl.reports.upgrade.document import step_table, upgrade_facts
+from kschedctl.reports.wording.header import already_pending_facts, header_line
 
 _ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 24, OutputMedium.MARKDOWN: 100})
 _LAST_STEPS: Final = 2
@@ -144,3 +146,18 @@ def _pod_row(other_scheduler_pod_names: frozenset[str], pod: DrainedPod) -> Row:
     delay_text = f", delayed by PDB {pdbs_text}" if pdbs_text else ""
     narrow_lines = [f"{pod.full_name} in wave {pod.wave}{delay_text}", f"  from {pod.node}", f"  to   {destination}"]
     return Row([pod.wave or 0, pod.full_name, pod.node, destination, pdbs_text], told=narrow_lines)
+
+
+def drain_key_figures(report: Drain) -> list[KeyFigure]:
+    """Count evictions and blockers."""
+    evictable_pod_count = sum(pod.treatment in ("evict", "delete", "refuse") for pod in report.pods)
+    return [
+        count_figure("Nodes to drain", len(report.nodes)),
+        KeyFigure("Pods evicted", f"{len(report.evicted)} of {evictable_pod_count}"),
+        *problem_figure(
+            "Pods blocked by PDBs", len({pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods})
+        ),
+        *pod_problem_figures(report),
+        count_figure("Eviction waves", report.waves),
+        *(() if report.blocked else utilization_figures(report.load)),
+    ]

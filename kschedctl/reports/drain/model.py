@@ -13,6 +13,8 @@ from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.drain.upgrade_model import UpgradeReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -35,10 +37,8 @@ from kschedctl.reports.simulate.model import (
 )
 from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
 from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
-from kschedctl.reports.upgrade.model import UpgradeReport
 
 TreatmentName = Literal["evict", "delete", "refuse", "daemon", "static", "finished", "ending"]
 

@@ -9,8 +9,8 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.document import Block, FactList, ReasonsTable
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.document import Block, FactList, ReasonsTable
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 
 BlockerName = Literal[

@@ -12,7 +12,7 @@ from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED
 
 

@@ -9,9 +9,9 @@ from typing import Final
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.phrases import format_names
 from kschedctl.reports.blocked import short_title
-from kschedctl.reports.diagnostic.model import NextStep
+from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
-from kschedctl.reports.suggest.next_step import step_of_fix
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"

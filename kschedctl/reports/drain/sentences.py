@@ -14,8 +14,8 @@ from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.simulation.stages import BlockCode
 
 _NOT_RESCHEDULED = {

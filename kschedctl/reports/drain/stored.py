@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.stored import blocked_of_groups, stored_entry
+from kschedctl.reports.wording.sentences import join_names
 
 
 def drain_entries(report: Drain) -> list[Blocked]:

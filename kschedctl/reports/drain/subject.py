@@ -11,19 +11,19 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
-from kschedctl.reports.diagnostic.model import NextStep, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down
 from kschedctl.reports.drain.stored import drain_entries
+from kschedctl.reports.drain.upgrade_subject import with_upgrade_subject
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.plan.warnings import preemption_warnings
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
-from kschedctl.reports.upgrade.subject import with_upgrade_subject
+from kschedctl.reports.simulate.sentences import preemption_warnings
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 

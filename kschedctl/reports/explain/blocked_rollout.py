@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.rollouts import OldPods
+from kschedctl.causes.changes.rollouts import OldPods
 from kschedctl.reports.explain.model import Predecessors
 
 

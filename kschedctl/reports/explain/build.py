@@ -32,10 +32,11 @@ from kschedctl.reports.explain.pod_group_report import group_report
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.preemption import preemption_report
 from kschedctl.reports.explain.present_model import PastEvictionReport
-from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key
+from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.explain.request_breakdown import request_breakdowns
 from kschedctl.reports.explain.resource_consumers import device_consumers, resource_consumers, unrequested_devices
 from kschedctl.reports.explain.resource_shortage import resource_shortages
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.options import TieBreak
@@ -95,7 +96,7 @@ class ReportHeader(Struct, frozen=True):
 
 
 def _symptom(decision: Decision, reasons: list[ReasonGroup]) -> BlockCause:
-    from kschedctl.causes.diagnose import find_symptom, trace_origins  # only a failure needs it
+    from kschedctl.causes.diagnosis.diagnose import find_symptom, trace_origins  # only a failure needs it
 
     return find_symptom(decision, reasons, trace_origins(reasons, decision.pod.pod, decision.cluster.objects))
 

@@ -9,7 +9,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import Bar, BarChart, Chart, Curve, CurveChart, NodeColoring, NodeGroup, StackedBars
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.explain.pod_group_report import GroupReport
@@ -17,7 +16,17 @@ from kschedctl.reports.explain.resource_shortage import node_scope
 from kschedctl.reports.explain.sentences import ranked_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.charts import (
+    Bar,
+    BarChart,
+    Chart,
+    Curve,
+    CurveChart,
+    NodeColoring,
+    NodeGroup,
+    StackedBars,
+)
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 

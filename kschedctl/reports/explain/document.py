@@ -9,35 +9,35 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.charts import Chart
+from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
-from kschedctl.reports.document import (
-    Block,
-    DocumentContext,
-    FactList,
-    MediaSpecificBlock,
-    ReportDocument,
-    Section,
-    TextLines,
-)
 from kschedctl.reports.explain.model import Explanation, Holder, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_rows
 from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
 from kschedctl.reports.explain.screen_tables import eviction_tables, nodes_table, scores_table, screen_blocks
 from kschedctl.reports.explain.shortfalls import shortfall_rows
 from kschedctl.reports.explain.subject import explain_answer, explain_subject, without_stated_finding
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
-from kschedctl.reports.header import header_line
-from kschedctl.reports.key_figures import explain_key_figures
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import (
+from kschedctl.reports.layout.charts import Chart
+from kschedctl.reports.layout.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    KeyFigure,
+    MediaSpecificBlock,
+    ReportDocument,
+    Section,
+    TextLines,
+)
+from kschedctl.reports.layout.key_figures import count_figure
+from kschedctl.reports.layout.node_names import NamedNode, natural_key
+from kschedctl.reports.layout.output_media import (
     BRIEF_MEDIA,
     DEFAULT_MEDIA,
     FULL_MEDIA,
@@ -45,10 +45,12 @@ from kschedctl.reports.output_media import (
     UNLIMITED,
     OutputMedium,
 )
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
-from kschedctl.reports.sentences import other_replicas_blocks
 from kschedctl.reports.suggest.sentences import fix_sections
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import other_replicas_blocks
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
@@ -254,3 +256,23 @@ def _build_charts(report: Explanation, registry: Registry, group: GroupReport | 
     from kschedctl.reports.explain.charts import build_charts  # only HTML has charts
 
     return build_charts(report, registry, group)
+
+
+def explain_key_figures(report: Explanation) -> list[KeyFigure]:
+    """Count the feasible nodes, and compare each unmet request with the most that is free."""
+    if not report.feasible and not report.reasons:
+        return []
+    tone = Tone.PLAIN if report.feasible else Tone.NO
+    key_figures = [KeyFigure("Feasible nodes", f"{report.feasible} of {report.cluster.nodes}", tone)]
+    if report.scored and report.nodes:
+        key_figures.append(count_figure("Highest score", max(node.total or 0 for node in report.nodes)))
+    if not report.feasible and (eligible_node_names := eligible_nodes(report.reasons)):
+        key_figures.append(count_figure("Otherwise eligible nodes", len(eligible_node_names)))
+        for shortage in report.room:
+            if shortage.largest_free < shortage.needs:
+                request_text, free_text = format_distinct_amounts(
+                    shortage.resource, (shortage.needs, shortage.largest_free)
+                )
+                key_figures.append(KeyFigure(f"Requested {shortage.resource}", request_text))
+                key_figures.append(KeyFigure(f"Most free {shortage.resource} on one of them", free_text, Tone.NO))
+    return key_figures

@@ -24,6 +24,7 @@ from kschedctl.reports.explain.preemption_model import SparedPod as SparedPod
 from kschedctl.reports.explain.preemption_model import Victim as Victim
 from kschedctl.reports.explain.present_model import OwnState, PastEvictionReport, ReplicaFit, RunningPods
 from kschedctl.reports.explain.queue_state import QueueState
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
@@ -36,7 +37,6 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
 from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 from kschedctl.scheduler.framework.rejection_cause import Cause

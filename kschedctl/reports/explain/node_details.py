@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from typing import Annotated
 
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.diagnostic.paragraphs import edit_lines, step_paragraphs
-from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.suggest.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
+from kschedctl.reports.layout.paragraphs import edit_lines, step_paragraphs
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.stored import workload_fixes
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -149,7 +149,7 @@ def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
 
 
 def _step_blocks(fixes: Sequence[FixReport], label: str) -> Iterator[Block]:
-    from kschedctl.reports.suggest.next_step import step_of_fix  # only --node needs it
+    from kschedctl.reports.diagnostic.next_step import step_of_fix  # only --node needs it
 
     for index, fix in enumerate(fix for fix in fixes if fix.risk != "disruptive"):
         for paragraph in step_paragraphs(step_of_fix(fix), "Or" if index else label):

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeVerdict
 from kschedctl.reports.model import rejection_code
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.scheduler.cache.arrays import Ints, group_by_values
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.rejection_cause import Cause

@@ -13,7 +13,7 @@ from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation, NotStarted
 from kschedctl.reports.explain.shortfalls import record_rows
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.simulation.start_wording import attached_elsewhere_wording, unbound_claim_wording
 
 _INITIALIZING: Final = "PodInitializing"

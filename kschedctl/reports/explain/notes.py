@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.reports.document import EVENT_LABEL, RECORDED_LABEL
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
-from kschedctl.reports.sentences import join_names, pod_notes
+from kschedctl.reports.layout.document import EVENT_LABEL, RECORDED_LABEL
+from kschedctl.reports.wording.sentences import join_names, pod_notes
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_CONTEXT_NOTES: Final = 2

@@ -4,22 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import Struct
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.explain.model import OutcomeName
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.document import DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.output_media import SHORT_ROW_LIMITS
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Caveat, ClusterSummary
-from kschedctl.reports.output_media import SHORT_ROW_LIMITS
-from kschedctl.reports.preempt.model import OutcomeName
-from kschedctl.reports.sentences import together_block
-from kschedctl.reports.table import CellKind, Column, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.wording.sentences import together_block
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
+
+_Outcome = OutcomeName | Literal["Preempts"]
 
 
 class PodOutcome(Struct, frozen=True):
@@ -30,7 +32,7 @@ class PodOutcome(Struct, frozen=True):
 
     pod: str
     pods: int
-    outcome: OutcomeName
+    outcome: _Outcome
     main_reason: str
 
     @property
@@ -142,7 +144,7 @@ _UNEVALUATED_REASONS: Final[Mapping[str, str]] = MappingProxyType(
 def summarize_decision(decision: Decision, pod: str, pod_count: int) -> PodOutcome:
     """Summarize a decision. Call this before the cluster changes."""
     decision = fail_if_unknown_node(decision)
-    outcome: OutcomeName = "Preempts" if decision.nominated_by_preemption else decision.outcome.value
+    outcome: _Outcome = "Preempts" if decision.nominated_by_preemption else decision.outcome.value
     return PodOutcome(pod, pod_count, outcome, _main_reason(decision))
 
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import Panel, PanelChart
 from kschedctl.reports.explain.pod_group_report import GroupMember, GroupPlacement, GroupReport
 from kschedctl.reports.explain.pod_group_sentences import group_headline, short_name, unscheduled_reason
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.charts import Panel, PanelChart
+from kschedctl.reports.layout.tone import Tone
 
 
 def group_panels(pod_group: GroupReport) -> list[PanelChart]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.reports.document import Block, Section, TextLines
 from kschedctl.reports.explain.pod_group_report import GroupMember, GroupReport
 from kschedctl.reports.explain.pod_group_sentences import (
     group_headline,
@@ -13,8 +12,9 @@ from kschedctl.reports.explain.pod_group_sentences import (
     short_name,
     unscheduled_reason,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.document import Block, Section, TextLines
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 
 _MEMBER_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 8, OutputMedium.MARKDOWN: 20})
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.suspect import REQUIRED
+from kschedctl.causes.steps.suspect import REQUIRED
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from kschedctl.reports.explain.model import PreemptionCandidate, PreemptionFailure, PreemptionReport, SparedPod, Victim
-from kschedctl.reports.explain.rejection_reasons import natural_key
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import rejection_code
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.preemption.result import Candidate, PreemptionResult

@@ -13,14 +13,14 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import ScreenSubject, counts_all_pods, short_name
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import OwnState, PastEvictionReport, ReplicaFit, RunningPods, UnevenPods
 from kschedctl.reports.explain.sentences import selection_text, victims_phrase
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 _MAX_PLACES: Final = 3
 _MAX_PLACES_WIDTH: Final = 60
@@ -271,7 +271,7 @@ def _unready_sentences(running: RunningPods) -> Iterator[str]:
 
 
 def _spreading_steps(uneven: UnevenPods) -> list[NextStep]:
-    from kschedctl.reports.suggest.next_step import step_of_fix  # most workloads are even
+    from kschedctl.reports.diagnostic.next_step import step_of_fix  # most workloads are even
 
     edits = [step_of_fix(fix) for fix in uneven.fixes]
     step = untested_step(uneven.wording.advice, uneven.wording.commands)

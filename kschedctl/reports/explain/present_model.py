@@ -7,9 +7,9 @@ from typing import Annotated, Literal
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked_by import BlockedBy
-from kschedctl.reports.facts.model import QuotedRecord
+from kschedctl.reports.blocked_facts import QuotedRecord
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import BlockedCause
-from kschedctl.reports.suggest.fixes import FixReport
 
 _FindingCode = Annotated[str, doc("The code of the finding that says the same. Empty if there is none.")]
 RestartProof = Literal["passes", "some-orders", "partial"]

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import Condition
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.requeue_events import requeue_event_texts, retry_clause
+from kschedctl.reports.wording.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.plugin import AnyPlugin

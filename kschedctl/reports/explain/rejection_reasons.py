@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
@@ -14,12 +13,12 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_request, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
-from kschedctl.reports.explain.short_reasons import short_text
+from kschedctl.reports.layout.node_names import natural_key
+from kschedctl.reports.wording.short_reasons import short_text
 from kschedctl.scheduler.cache.arrays import Column, Ints
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
 from kschedctl.whatif.own_nodes import marks_foreign_node, marks_out_of_service
 
-_DIGITS: Final = re.compile(r"([0-9]+)")
 _MAX_FOUND: Final = 4
 
 
@@ -131,15 +130,6 @@ def group_by_failures(nodes: Iterable[NodeReport]) -> Iterable[tuple[list[Failur
     for node in nodes:
         nodes_by_failures.setdefault(id(node.all_failures), (node.all_failures, []))[1].append(node.name)
     return nodes_by_failures.values()
-
-
-@lru_cache(maxsize=2**16)
-def natural_key(name: str) -> tuple[tuple[int, str], ...]:
-    """Return a sort key that puts `n2` before `n10`, for numbers of any length."""
-    segments = _DIGITS.split(name)
-    for index in range(1, len(segments), 2):
-        segments[index] = segments[index].lstrip("0")
-    return tuple((len(segment) if index % 2 else -1, segment) for index, segment in enumerate(segments))
 
 
 @lru_cache(maxsize=4)

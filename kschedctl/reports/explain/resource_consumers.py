@@ -17,7 +17,7 @@ from kschedctl.objects.units import amount_phrase, format_resource_amount
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
 from kschedctl.reports.explain.rejection_reasons import excludes_node, group_by_failures
-from kschedctl.reports.sentences import format_duration, join_names
+from kschedctl.reports.wording.sentences import format_duration, join_names
 from kschedctl.scheduler.cache.affinity_terms import parse_affinity_terms
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import parse_start_time

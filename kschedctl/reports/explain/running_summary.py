@@ -11,7 +11,7 @@ from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import pod_label
 from kschedctl.reports.explain.present import is_count_observed
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 
 
 def running_summary(reports: Sequence[Explanation]) -> tuple[ScreenSubject, Table]:

@@ -8,21 +8,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.document import (
-    Block,
-    FactList,
-    FilterTable,
-)
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
 from kschedctl.reports.facts.nodes import filter_table, rejecting_nodes
 from kschedctl.reports.kueue.document import is_held, kueue_blocks
-from kschedctl.reports.output_media import (
+from kschedctl.reports.layout.document import (
+    Block,
+    FactList,
+    FilterTable,
+)
+from kschedctl.reports.layout.output_media import (
     OutputMedium,
 )
-from kschedctl.reports.sentences import equivalent_pod_rows
-from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.layout.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.wording.sentences import equivalent_pod_rows
 from kschedctl.scheduler.framework.registry import Registry
 
 _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})

@@ -8,14 +8,15 @@ from typing import Final
 from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.document import TextLines
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
 from kschedctl.reports.explain.pod_states import pod_title
-from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
+from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures
+from kschedctl.reports.explain.single_pod import UNEVALUATED_VERDICTS
+from kschedctl.reports.layout.document import TextLines
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import ClusterSummary, PodSummary
-from kschedctl.reports.sentences import (
-    UNEVALUATED_VERDICTS,
+from kschedctl.reports.wording.sentences import (
     UNREADABLE_DEPENDENCIES_TEXT,
     all_replicas_command,
     join_names,

@@ -14,7 +14,6 @@ from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
-from kschedctl.reports.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_slow_to_start, not_started_table, starting_activity
@@ -27,14 +26,15 @@ from kschedctl.reports.explain.subject import (
     leads_with_present,
     without_stated_finding,
 )
-from kschedctl.reports.header import header_line
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.layout.document import Block, DocumentContext, Headline, ReportDocument
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import WorkloadProgress
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.sentences import schedulable_count_text, together_block
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import schedulable_count_text, together_block
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _MAX_OTHER_RESULTS: Final = 3

@@ -11,11 +11,11 @@ from kschedctl.causes.base import named
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name
-from kschedctl.reports.document import (
-    RECORDED_LABEL,
-)
 from kschedctl.reports.explain.model import RecordReport, ShortfallReport
 from kschedctl.reports.explain.pod_states import present_state
+from kschedctl.reports.layout.document import (
+    RECORDED_LABEL,
+)
 from kschedctl.reports.model import Blocked, WorkloadProgress
 
 if TYPE_CHECKING:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence
@@ -12,13 +10,11 @@ from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.group_cause import group_wording, is_size_irrelevant
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import volume_wording
+from kschedctl.reports.explain.single_pod import SinglePodReport
 from kschedctl.reports.model import Blocked, BlockedCause
 
-if TYPE_CHECKING:
-    from kschedctl.reports.preempt.model import Preemption
 
-
-def worded_entries(report: Explanation | Preemption) -> list[Blocked]:
+def worded_entries(report: SinglePodReport) -> list[Blocked]:
     """Return the blocked workloads of a report whose simulated answer is no."""
     entries = report.blocked_workloads
     if any(entry.cause.reason for entry in entries):
@@ -32,7 +28,7 @@ def worded_entries(report: Explanation | Preemption) -> list[Blocked]:
     return [replace(first, cause=_from_older_keys(first, report)), *others]
 
 
-def _from_older_keys(entry: Blocked, report: Explanation | Preemption) -> BlockedCause:
+def _from_older_keys(entry: Blocked, report: SinglePodReport) -> BlockedCause:
     root_cause = report.cause
     if isinstance(report, Explanation):
         if report.not_started and (words := volume_wording(report.not_started)):

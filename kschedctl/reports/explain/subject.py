@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, lower_first
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation
@@ -25,11 +24,12 @@ from kschedctl.reports.explain.pod_states import (
     stuck_rollout_state,
 )
 from kschedctl.reports.explain.shortfalls import shortfall_subject
+from kschedctl.reports.explain.single_pod import unevaluated_failures
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import unevaluated_failures
-from kschedctl.reports.suggest.fixes import FixReport
 
 _EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, FixKind.AUTOSCALE)
 """Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, named
-from kschedctl.causes.blocked_cluster import BlockedCluster
+from kschedctl.causes.chain.blocked_cluster import BlockedCluster
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.grouping import group_pairs
@@ -20,14 +20,14 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.taint_roles import is_removal_taint
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.reports.cause.build import blocked_report
-from kschedctl.reports.facts.model import (
+from kschedctl.reports.blocked_facts import (
     EvictionObstacles,
     LaunchState,
     NodeUnderWay,
     RejectingNodes,
     WorkloadFacts,
 )
+from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.facts.nodes import rejecting_nodes
 from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, revision_differences, zones_of
 from kschedctl.reports.facts.records import quoted_records

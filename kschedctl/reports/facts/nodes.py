@@ -9,11 +9,11 @@ from kschedctl.causes.reasons import ReasonGroup, narrow, rejected_nodes
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.document import FilterTable, NodesRow, ReasonsForPods
-from kschedctl.reports.explain.rejection_reasons import natural_key
-from kschedctl.reports.explain.short_reasons import is_daemon_set_pin, short_text
-from kschedctl.reports.facts.model import ComparedReason, NodeStanding, RejectingNodes
+from kschedctl.reports.blocked_facts import ComparedReason, NodeStanding, RejectingNodes
+from kschedctl.reports.layout.document import FilterTable, NodesRow, ReasonsForPods
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import WorkloadSummary
+from kschedctl.reports.wording.short_reasons import is_daemon_set_pin, short_text
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_TAINTS: Final = 4

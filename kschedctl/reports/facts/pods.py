@@ -15,8 +15,8 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.reports.explain.rejection_reasons import natural_key
-from kschedctl.reports.facts.model import PodsInState, RevisionDifference
+from kschedctl.reports.blocked_facts import PodsInState, RevisionDifference
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import Workload, WorkloadKey

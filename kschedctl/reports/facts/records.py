@@ -8,9 +8,9 @@ from typing import Final
 
 from kschedctl.causes.base import named
 from kschedctl.objects.phrases import duration_phrase
-from kschedctl.reports.facts.model import QuotedRecord
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.blocked_facts import QuotedRecord
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.related_records import related_records
 from kschedctl.workloads import WorkloadKey

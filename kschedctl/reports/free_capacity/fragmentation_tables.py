@@ -8,10 +8,10 @@ from typing import Final
 
 from kschedctl.objects.phrases import change_phrase
 from kschedctl.objects.units import format_resource_amount, format_sum
-from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.free_capacity.fragmentation import Fragmentation, GroupRoom, SizeRoom
-from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.layout.document import Block, FactList, MediaSpecificBlock
+from kschedctl.reports.layout.output_media import FULL_MEDIA, UNLIMITED
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.whatif.changes.utilization import PODS
 
 _ALL_NODES_LABEL: Final = "all nodes"

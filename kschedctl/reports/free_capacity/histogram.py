@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.document import Block, MediaSpecificBlock
 from kschedctl.reports.free_capacity.model import NodeRoom
-from kschedctl.reports.output_media import UNLIMITED, OutputMedium
-from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table
+from kschedctl.reports.layout.document import Block, MediaSpecificBlock
+from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, Row, Table
 
 _MAIN_RESOURCES: Final = ("cpu", "memory")
 _UNITS: Final = {"cpu": 1000, "memory": 2**30}

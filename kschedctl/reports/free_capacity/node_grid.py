@@ -7,11 +7,11 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_distinct_amounts
-from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, NodePartition, NodeShading
-from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.utilization_charts import utilization_strips
+from kschedctl.reports.layout.charts import Chart, NodeGrid, NodeGroup, NodePartition, NodeShading
+from kschedctl.reports.layout.node_names import natural_key
 
 
 def capacity_grid(

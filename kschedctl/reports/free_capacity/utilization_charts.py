@@ -6,10 +6,10 @@ from collections.abc import Collection, Sequence
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_sums
-from kschedctl.reports.charts import UtilizationStrip, UtilizationStrips
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.stranded import stranded_capacity
+from kschedctl.reports.layout.charts import UtilizationStrip, UtilizationStrips
 
 
 def utilization_strips(

@@ -18,7 +18,8 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.cause.settings import with_evidence
+from kschedctl.reports.cause_settings import with_evidence
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.failures import with_drain_steps
 from kschedctl.reports.gate.model import (
@@ -38,12 +39,11 @@ from kschedctl.reports.gate.model import (
 )
 from kschedctl.reports.gate.responsible_field import ManifestField, diagnosis_lines, responsible_field
 from kschedctl.reports.model import Blocked, Caveat, SchedulerSummary, SourcePlace
-from kschedctl.reports.next_steps import failure_command
-from kschedctl.reports.set_aside import SetAside
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import RemedyReport
+from kschedctl.reports.wording.next_steps import failure_command
+from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -185,7 +185,7 @@ def _fix_reports(fixes: Sequence[Fix]) -> list[FixReport]:
 def _remedy_reports(fixes: Sequence[FixReport]) -> list[RemedyReport]:
     if not fixes:
         return []
-    from kschedctl.reports.compat_keys import remedy_reports  # only a failure needs it
+    from kschedctl.reports.suggest.compat_keys import remedy_reports  # only a failure needs it
 
     return remedy_reports(fixes)
 

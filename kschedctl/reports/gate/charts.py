@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import PoolChart
 from kschedctl.reports.gate.model import ChangedPool, Gate, PoolRequests
+from kschedctl.reports.layout.charts import PoolChart
 from kschedctl.reports.simulate.model import Load, LoadChange
 from kschedctl.reports.simulate.pool_chart import pool_charts, pool_loads
 

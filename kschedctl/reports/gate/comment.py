@@ -8,7 +8,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import (
+from kschedctl.reports.gate import sentences
+from kschedctl.reports.gate.document import frame, summary_table
+from kschedctl.reports.gate.impact_tables import pool_table, workload_table
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.subject import with_gate_diagnostic
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
@@ -16,15 +21,10 @@ from kschedctl.reports.document import (
     ReportDocument,
     Section,
 )
-from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.document import frame, summary_table
-from kschedctl.reports.gate.impact_tables import pool_table, workload_table
-from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.gate.subject import with_gate_diagnostic
-from kschedctl.reports.header import cluster_text
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Column, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.wording.header import cluster_text
 
 MAX_CHARACTERS: Final = 60_000
 """GitHub rejects a comment of more than 65,536. The rest is left for what a workflow adds."""

@@ -7,26 +7,29 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names
-from kschedctl.reports.document import (
+from kschedctl.reports.gate import sentences
+from kschedctl.reports.gate.charts import build_charts
+from kschedctl.reports.gate.impact_tables import pool_table, workload_table
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.subject import with_gate_diagnostic
+from kschedctl.reports.layout.document import (
     Block,
     CheckItem,
     Checklist,
     DocumentContext,
     FactList,
     Headline,
+    KeyFigure,
     MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.charts import build_charts
-from kschedctl.reports.gate.impact_tables import pool_table, workload_table
-from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.gate.subject import with_gate_diagnostic
-from kschedctl.reports.header import header_line
-from kschedctl.reports.key_figures import gate_key_figures
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import UNLIMITED, OutputMedium
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.key_figures import scenario_figures
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.simulate.key_figures import pod_problem_figures
+from kschedctl.reports.wording.header import header_line
 
 _NO_CONTEXT = DocumentContext()
 
@@ -145,3 +148,18 @@ def _checklist(scenario: ScenarioResult) -> Checklist:
         check_items.append(CheckItem(expectation.passed, text, findings))
     headline = Headline(sentences.tone(scenario), scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), check_items)
+
+
+def gate_key_figures(report: Gate) -> list[KeyFigure]:
+    """Count scenarios by result, or the expectations and pods of the only one."""
+    if len(report.scenarios) == 1 and (simulation := report.scenarios[0].simulation):
+        expectations = report.scenarios[0].expectations
+        met_count = sum(expectation.passed for expectation in expectations)
+        tone = Tone.PLAIN if met_count == len(expectations) else Tone.NO
+        return [
+            KeyFigure("Expectations met", f"{met_count} of {len(expectations)}", tone),
+            KeyFigure("Pods scheduled", f"{simulation.placed} of {simulation.wanted}"),
+            *pod_problem_figures(simulation),
+        ]
+    passed = sum(scenario.passed for scenario in report.scenarios)
+    return scenario_figures(len(report.scenarios), passed=passed, failed=len(report.failed), errors=len(report.errors))

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, nodes_phrase
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import blocked_drain_state, predicted_state, short_name
 from kschedctl.reports.gate.model import Expectation, GateFinding, ScenarioResult
 from kschedctl.reports.gate.sentences import place_text
+from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.subject import blocked_state, pods_phrase, unevaluated_workloads
 from kschedctl.whatif.scenarios.check_results import OMITTED

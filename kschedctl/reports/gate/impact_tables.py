@@ -7,8 +7,8 @@ from typing import Final
 
 from kschedctl.objects.units import format_distinct_amounts, format_sum
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
-from kschedctl.reports.output_media import UNLIMITED, RowLimits
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.layout.output_media import UNLIMITED, RowLimits
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 
 _MAX_OTHER_RESOURCES: Final = 3
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.model import (
     Blocked,
     Caveat,
@@ -22,11 +23,10 @@ from kschedctl.reports.model import (
     failure,
     worst_answer,
 )
-from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import Simulation
-from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
+from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
 

@@ -6,17 +6,17 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, join_with_or, plural
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
-from kschedctl.reports.header import already_pending_facts
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import ClusterSummary, SourcePlace
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
-from kschedctl.reports.set_aside import full_names, set_aside_sentences
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.sentences import rollout_state, stuck_rollouts
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
-from kschedctl.reports.tone import Tone
-from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.header import already_pending_facts
+from kschedctl.reports.wording.set_aside import full_names, set_aside_sentences
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.growth.pools import share_text
 from kschedctl.whatif.scenarios.registry import expectation_types

@@ -10,9 +10,8 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
-from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
-from kschedctl.reports.document import DocumentContext, ReportDocument
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.failures import (
     disruption_sentences,
@@ -21,6 +20,8 @@ from kschedctl.reports.gate.failures import (
     workload_state,
 )
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.layout.diagnostic import NextStep, Statement, StepAction
+from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate.subject import (
@@ -31,7 +32,6 @@ from kschedctl.reports.simulate.subject import (
     with_notes,
     with_workload_fixes,
 )
-from kschedctl.reports.suggest.fixes import FixReport
 
 
 def with_gate_diagnostic(

@@ -11,10 +11,10 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.subject import ScreenSubject
-from kschedctl.reports.document import RECORDED_LABEL, Block, FactList
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
-from kschedctl.reports.output_media import SHORT_ROW_LIMITS
-from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.reports.layout.document import RECORDED_LABEL, Block, FactList
+from kschedctl.reports.layout.output_media import SHORT_ROW_LIMITS
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 
 
 def with_kueue_subject(subject: ScreenSubject, decision: KueueDecision | None) -> ScreenSubject:

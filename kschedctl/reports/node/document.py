@@ -9,15 +9,15 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.document import Block, DocumentContext, FactList, KeyFigure, ReportDocument
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts
 from kschedctl.reports.facts.records import records_table
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.header import header_line
+from kschedctl.reports.layout.document import Block, DocumentContext, FactList, KeyFigure, ReportDocument
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.reports.node.model import NodeExplanation, WorkloadOnNode
 from kschedctl.reports.node.subject import node_answer, node_subject
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.wording.header import header_line
 
 _NOTABLE_SHARE: Final = 0.25
 

@@ -7,12 +7,12 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import ScaleDownReport
-from kschedctl.reports.facts.model import QuotedRecord
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
-from kschedctl.reports.suggest.fixes import FixReport
 
 NodeStateName = Literal["schedulable", "tainted", "full", "cordoned", "removing", "starting", "unhealthy"]
 

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, Statement
 from kschedctl.reports.diagnostic.subject import (
     VERSION_DOUBTS,
     Answer,
@@ -25,6 +24,7 @@ from kschedctl.reports.drain.scale_down import ScaleDownReason
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.drain.sentences import leading_nodes
 from kschedctl.reports.drain.subject import drain_answer, drain_subject
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.node.model import NodeExplanation
 from kschedctl.sources.completeness import PARTIAL_INPUT

@@ -10,14 +10,14 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, counts_all_pods
-from kschedctl.reports.document import DocumentContext, ReportDocument
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.header import header_line
+from kschedctl.reports.layout.document import DocumentContext, ReportDocument
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.node.model import ListedNode
 from kschedctl.reports.node.subject import fault_statement
 from kschedctl.reports.node_overview.model import NodeOverview
-from kschedctl.reports.sentences import join_names
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import join_names
 
 
 def documents(reports: Iterable[NodeOverview], context: DocumentContext) -> Iterator[ReportDocument]:

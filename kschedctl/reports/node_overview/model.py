@@ -6,9 +6,9 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import doc
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
 from kschedctl.reports.node.model import ListedNode
-from kschedctl.reports.suggest.fixes import FixReport
 
 
 class NodeOverview(DiagnosedReport, frozen=True, kw_only=True):

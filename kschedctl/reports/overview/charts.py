@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from kschedctl.objects.units import format_total
-from kschedctl.reports.charts import Chart, PoolChart, ShareChange, StackedBars
-from kschedctl.reports.document import KeyFigure
+from kschedctl.reports.layout.charts import Chart, PoolChart, ShareChange, StackedBars
+from kschedctl.reports.layout.document import KeyFigure
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.overview.model import MAIN_RESOURCES, CapacityOverview, CapacityTrend, PoolTrend
 from kschedctl.reports.overview.pool_wording import (
     amount_text,
@@ -13,7 +14,6 @@ from kschedctl.reports.overview.pool_wording import (
     pool_name,
     resource_title,
 )
-from kschedctl.reports.tone import Tone
 from kschedctl.whatif.growth.pools import share_text
 
 

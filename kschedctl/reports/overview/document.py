@@ -17,16 +17,16 @@ from kschedctl.objects.phrases import (
 from kschedctl.objects.units import format_total
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
+from kschedctl.reports.grouping import grouped, taking_turns
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     Fact,
     FactList,
     ReportDocument,
 )
-from kschedctl.reports.grouping import grouped, taking_turns
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, Row, Table, TableBuilder
 from kschedctl.reports.overview.charts import key_figures, overview_charts
 from kschedctl.reports.overview.model import (
     MAIN_RESOURCES,
@@ -52,7 +52,7 @@ from kschedctl.reports.overview.pool_wording import (
     share_change_text,
 )
 from kschedctl.reports.overview.subject import overview_answer, overview_subject
-from kschedctl.reports.table import CellKind, Column, FractionCell, Row, Table, TableBuilder
+from kschedctl.reports.wording.header import already_pending_facts, header_line
 from kschedctl.whatif.changes.utilization import PODS
 
 _POOL: Final = Column("pool", CellKind.NAME_CUT)

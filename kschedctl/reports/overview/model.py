@@ -10,10 +10,10 @@ from msgspec import field
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
-from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.whatif.growth.limits import AutoscalerLimit
 from kschedctl.whatif.growth.pools import HIGH_SHARE
 

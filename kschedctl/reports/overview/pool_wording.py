@@ -10,7 +10,7 @@ from kschedctl.objects.phrases import as_sentence, change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.overview.model import ComparedPool, FullNode, Growth, PoolNodeLoss, PoolOverview, UsableRoom
-from kschedctl.reports.set_aside import full_names
+from kschedctl.reports.wording.set_aside import full_names
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.growth.limits import AutoscalerLimit

@@ -12,9 +12,8 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import untested_step
-from kschedctl.reports.diagnostic.model import NextStep, Statement
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.overview.model import (
     MAIN_RESOURCES,
@@ -36,7 +35,8 @@ from kschedctl.reports.overview.pool_wording import (
     resource_title,
     room_clause,
 )
-from kschedctl.reports.set_aside import set_aside_sentences
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.set_aside import set_aside_sentences
 from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
 

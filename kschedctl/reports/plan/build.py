@@ -14,7 +14,6 @@ from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
-from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
 from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.build import (
@@ -25,6 +24,7 @@ from kschedctl.reports.simulate.build import (
     workload_placements,
 )
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.reports.wording.lower_bound import round_lower_bound
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, ResourceUsage, Utilization
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements

@@ -8,33 +8,36 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
-from kschedctl.reports.charts import Chart
-from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
+from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.layout.charts import Chart
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
+    KeyFigure,
     ReportDocument,
 )
-from kschedctl.reports.free_capacity.node_grid import capacity_charts
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.key_figures import plan_key_figures
-from kschedctl.reports.lower_bound import lower_bound_text
+from kschedctl.reports.layout.key_figures import count_figure, problem_figure
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.plan import replacement
+from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
 from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
+from kschedctl.reports.plan.safety import workload_names
 from kschedctl.reports.plan.subject import failures_text, plan_answer, plan_subject
-from kschedctl.reports.plan_safety import workload_names
-from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
     scale_up_figures,
 )
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.failures import pending_reasons, reasons_table
+from kschedctl.reports.simulate.key_figures import utilization_figures
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.wording.header import already_pending_facts, header_line
+from kschedctl.reports.wording.lower_bound import lower_bound_text
+from kschedctl.reports.wording.prices import format_price
 from kschedctl.simulation.modes import FailMode
 
 _RARELY_LIMITING: Final = ("pods", "ephemeral-storage")
@@ -166,7 +169,7 @@ def _added_nodes_table(report: NodePlan) -> Table:
     return Table(columns, rows, row_noun="row")
 
 
-def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:
+def requirement_rows(report: AnyPlan, suffix: str = "") -> Iterator[tuple[str, str]]:
     """Yield the failures that a plan survives, followed by `suffix`, and the headroom that it keeps."""
     if report.possible and (failures := failures_text(report)):
         yield "survives", f"{failures} ({FailMode(report.fail_mode).assumption}){suffix}"
@@ -193,3 +196,14 @@ def _background_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
         yield "order", "Pods were scheduled by priority and manifest order, DaemonSet pods first"
     if report.unusable_nodes:
         yield ("excluded", f"Utilization omits {nodes_phrase(report.unusable_nodes)}, which these pods cannot use")
+
+
+def plan_key_figures(report: NodePlan) -> list[KeyFigure]:
+    """Sum up the added nodes and their cost."""
+    return [
+        count_figure("Nodes to add", sum(added_nodes.count for added_nodes in report.nodes)),
+        *([KeyFigure("Cost per hour", format_price(report.cost))] if report.priced else []),
+        KeyFigure("Pods scheduled", f"{report.placed} of {report.pods}"),
+        *problem_figure("Pods preempted", len(report.evictions), Tone.MIXED),
+        *utilization_figures(report.load),
+    ]

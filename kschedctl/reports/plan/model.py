@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -20,9 +21,8 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.overview.model import LIMITS_DOC, ComparedPool, PoolNodeLoss
-from kschedctl.reports.plan_safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
+from kschedctl.reports.plan.safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.set_aside import SET_ASIDE_DOC, SetAside
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
@@ -33,9 +33,9 @@ from kschedctl.reports.simulate.model import (
     WorkloadPlacement,
     workload_failures,
 )
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
+from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
 
 
 class BoughtNodes(ReportObject, frozen=True):

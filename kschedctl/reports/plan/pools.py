@@ -10,6 +10,7 @@ from kschedctl.objects.phrases import change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.overview.model import MAIN_RESOURCES
 from kschedctl.reports.overview.pool_wording import (
     amount_text,
@@ -21,9 +22,8 @@ from kschedctl.reports.overview.pool_wording import (
     share_change_text,
 )
 from kschedctl.reports.plan.model import BoughtNodes, GrowthCoverage, NodePlan, PlannedPool
-from kschedctl.reports.prices import format_price
-from kschedctl.reports.sentences import join_names
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.wording.prices import format_price
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
 
 

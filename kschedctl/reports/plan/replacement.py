@@ -9,21 +9,17 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.model import NextStep, Statement, StepAction
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject
-from kschedctl.reports.document import KeyFigure
-from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.layout.diagnostic import NextStep, Statement, StepAction
+from kschedctl.reports.layout.document import KeyFigure
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.reports.plan.model import MoveObstacle, NodePlan, PoolOption, PoolReplacement
+from kschedctl.reports.plan.safety import exposure_text, safety_sentences
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
-from kschedctl.reports.plan.warnings import (
-    except_pinned_steps,
-    preemption_warnings,
-    safe_plan_command,
-    scope_warnings,
-)
-from kschedctl.reports.plan_safety import exposure_text, safety_sentences
-from kschedctl.reports.prices import format_price, price_decimals
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.plan.warnings import except_pinned_steps, safe_plan_command, scope_warnings
+from kschedctl.reports.simulate.sentences import preemption_warnings
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.prices import format_price, price_decimals
 
 _MIN_SHOWN_TYPES: Final = 3
 _OBSTACLE_NAMES: Final = {

@@ -8,14 +8,11 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.reports.consolidation.model import Consolidation
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.lower_bound import optimal_plan_sentence, room_for_saving_sentence
+from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.layout.node_names import failure_phrase
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.next_steps import failure_step
-from kschedctl.reports.node_names import failure_phrase
+from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
 from kschedctl.reports.plan.pools import (
     coverage_sentences,
@@ -26,13 +23,17 @@ from kschedctl.reports.plan.pools import (
     pools_without_spare_node,
     purchase_text,
 )
-from kschedctl.reports.plan.warnings import except_pinned_steps, preemption_warnings, scope_warnings
-from kschedctl.reports.prices import format_price
+from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import join_names
-from kschedctl.reports.set_aside import SetAside
 from kschedctl.reports.simulate.model import PendingGroup
+from kschedctl.reports.simulate.sentences import preemption_warnings
 from kschedctl.reports.simulate.stored import blocked_of_groups
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.lower_bound import optimal_plan_sentence, room_for_saving_sentence
+from kschedctl.reports.wording.next_steps import failure_step
+from kschedctl.reports.wording.prices import format_price
+from kschedctl.reports.wording.sentences import join_names
+from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 
@@ -77,7 +78,7 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
     return with_new_nodes_subject(subject, report.cluster)
 
 
-def state_in_plan(report: NodePlan | Consolidation, entry: Blocked) -> str:
+def state_in_plan(report: AnyPlan, entry: Blocked) -> str:
     """Say what happens to a workload, and after which failure if `--survive` brings it out."""
     if entry.during and report.failed:
         outcome = "pending" if entry.stage == "schedule" else "short of pods"
@@ -117,7 +118,7 @@ def _result(report: NodePlan) -> str:
     return f"Add {purchase_text(report)} to schedule {plural(_requested_pod_count(report), 'pod')}"
 
 
-def failures_text(report: NodePlan | Consolidation) -> str:
+def failures_text(report: AnyPlan) -> str:
     """Word the failures that a plan must survive. Empty if there are none."""
     failures = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
     exception = ", except for pinned pods" if report.set_aside.pinned else ""

@@ -7,34 +7,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
-from kschedctl.reports.blocked import short_title
-from kschedctl.reports.consolidation.model import Consolidation
-from kschedctl.reports.diagnostic.model import NextStep
-from kschedctl.reports.follow_up import follow_up_command
-from kschedctl.reports.header import already_pending_warnings
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import NodePlan
-from kschedctl.reports.sentences import join_names
-from kschedctl.reports.set_aside import full_names, set_aside_sentences
-from kschedctl.reports.simulate.model import EvictedVictim
+from kschedctl.reports.wording.follow_up import follow_up_command
+from kschedctl.reports.wording.header import already_pending_warnings
+from kschedctl.reports.wording.set_aside import full_names, set_aside_sentences
 from kschedctl.whatif.growth.pools import share_text
 
 _SURVIVE_TODAY: Final = ["--survive", "today"]
 
 
-def preemption_warnings(victims: Sequence[EvictedVictim]) -> Iterator[str]:
-    """Name the running pods that are preempted, and those of them that do not come back."""
-    if len(victims) == 1:
-        yield f"The running pod {victims[0].pod} would be preempted."
-    elif victims:
-        workloads = join_names(list(dict.fromkeys(short_title(victim.workload) for victim in victims)), 2)
-        yield f"{plural(len(victims), 'running pod')} of {workloads} would be preempted."
-    if lost := [victim.pod for victim in victims if not (victim.recreated or victim.rolled)]:
-        yield f"No controller recreates {join_names(lost, 2)}."
-
-
-def scope_warnings(report: NodePlan | Consolidation) -> Iterator[str]:
+def scope_warnings(report: AnyPlan) -> Iterator[str]:
     """Say how much has grown, unless `coverage_sentences` does, and what was left out."""
     if report.grown_share is not None and not (isinstance(report, NodePlan) and report.growth):
         yield f"The workloads that grow have {share_text(report.grown_share)} in the cluster."
@@ -43,10 +28,10 @@ def scope_warnings(report: NodePlan | Consolidation) -> Iterator[str]:
     yield from already_pending_warnings(replace(report.cluster, already_pending=others))
 
 
-def except_pinned_steps(report: NodePlan | Consolidation) -> list[NextStep]:
+def except_pinned_steps(report: AnyPlan) -> list[NextStep]:
     """Offer `--except-pinned` if pinned pods fail a plan, or keep their pool from shrinking."""
     safety = report.safety
-    is_shrink = isinstance(report, Consolidation)
+    is_shrink = not isinstance(report, NodePlan)
     pinned = [own for own in safety.pinned if (is_shrink if own in safety.already_failing else report.failed)]
     if not pinned:
         return []

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, TreeBranch, TreeChart
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
+from kschedctl.reports.layout.charts import Chart, NodeGrid, NodeGroup, TreeBranch, TreeChart
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Displaced, Preemption
-from kschedctl.reports.tone import Tone
 
 _TONES: Final = MappingProxyType(
     {"Moves": Tone.YES, "Preempts": Tone.MIXED, "Pending": Tone.NO, "Gone": Tone.NO, "Unknown": Tone.MIXED}

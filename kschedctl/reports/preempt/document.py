@@ -10,31 +10,32 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
+from kschedctl.reports.explain.pod_group_document import group_block, members_table
+from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.sentences import all_replicas_blocks
+from kschedctl.reports.kueue.document import is_held, kueue_blocks
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     Fact,
     FactList,
+    KeyFigure,
     MediaSpecificBlock,
     ReasonsTable,
     ReportDocument,
     TextLines,
 )
-from kschedctl.reports.explain.pod_group_document import group_block, members_table
-from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.explain.sentences import all_replicas_blocks
-from kschedctl.reports.header import header_line
-from kschedctl.reports.key_figures import preempt_key_figures
-from kschedctl.reports.kueue.document import is_held, kueue_blocks
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
+from kschedctl.reports.layout.key_figures import count_figure, problem_figure
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.charts import build_charts
 from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
-from kschedctl.reports.sentences import equivalent_pod_rows, other_replicas_blocks
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import equivalent_pod_rows, other_replicas_blocks
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
 _WIDE_WIDTH: Final = 160
@@ -189,3 +190,13 @@ def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -
         suffix = "; no other pods move" if aftermath.victims[0].fate == "Moves" else ""
         return FactList([Fact("afterward", [victim_lines[0][1] + suffix])])
     return FactList([Fact("afterward", [sentences.aftermath_summary(aftermath)], victim_lines, SHORT_ROW_LIMITS)])
+
+
+def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
+    """Count the victims and candidate nodes, if preemption was attempted."""
+    if not (report.victims or report.no_candidates):
+        return []
+    key_figures = [count_figure("Victims", len(report.victims))]
+    if report.group is None:
+        key_figures.append(KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}"))
+    return key_figures + problem_figure("PDB violations", sum(victim.breaks_budget for victim in report.victims))

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from kschedctl.errors import UsageError
 from kschedctl.reports.preempt.model import Displaced, Preemption
-from kschedctl.reports.sentences import subject_text
+from kschedctl.reports.wording.sentences import subject_text
 from kschedctl.safe_text import with_safe_text
 from kschedctl.sources.atomic_write import open_atomic
 

@@ -13,6 +13,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
@@ -23,7 +24,6 @@ from kschedctl.reports.model import (
     SchedulerSummary,
     SimulatedAnswer,
 )
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[

@@ -9,7 +9,8 @@ from msgspec import Struct, field
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.model import FailureDetail
 from kschedctl.reports.explain.node_rejections import failure_detail
-from kschedctl.reports.explain.rejection_reasons import natural_key, range_text, shortage_text
+from kschedctl.reports.explain.rejection_reasons import range_text, shortage_text
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import rejection_code
 from kschedctl.reports.preempt.model import NoCandidates
 from kschedctl.scheduler.framework.rejection_cause import Cause

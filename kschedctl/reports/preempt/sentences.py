@@ -9,7 +9,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.explain.pod_states import pod_title
-from kschedctl.reports.explain.short_reasons import short_text
+from kschedctl.reports.explain.single_pod import UNEVALUATED_VERDICTS
 from kschedctl.reports.preempt.model import (
     Aftermath,
     BudgetCharge,
@@ -20,13 +20,8 @@ from kschedctl.reports.preempt.model import (
     NoCandidates,
     Preemption,
 )
-from kschedctl.reports.sentences import (
-    UNEVALUATED_VERDICTS,
-    UNREADABLE_DEPENDENCIES_TEXT,
-    format_duration,
-    join_names,
-    pod_notes,
-)
+from kschedctl.reports.wording.sentences import UNREADABLE_DEPENDENCIES_TEXT, format_duration, join_names, pod_notes
+from kschedctl.reports.wording.short_reasons import short_text
 
 MAX_NAMES: Final = 4
 _SHORT_OUTCOMES: Final = {

@@ -8,19 +8,19 @@ from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import ScreenSubject
-from kschedctl.reports.document import Block, DocumentContext, ReportDocument
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.pod_states import pod_label
-from kschedctl.reports.header import header_line
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
-from kschedctl.reports.node_names import NamedNode
+from kschedctl.reports.layout.document import Block, DocumentContext, ReportDocument
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.reports.preempt.document import document
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.preempt.sentences import lasting_losses, walk_victims
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
-from kschedctl.reports.sentences import join_names, schedulable_count_text, together_block
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.wording.header import header_line
+from kschedctl.reports.wording.sentences import join_names, schedulable_count_text, together_block
 
 
 def preemption_summary(

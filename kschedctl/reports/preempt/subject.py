@@ -11,12 +11,13 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.pod_states import pod_state, pod_title
 from kschedctl.reports.explain.sentences import unevaluated_replicas
+from kschedctl.reports.explain.single_pod import unevaluated_failures
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
-from kschedctl.reports.sentences import never_preempts_text, unevaluated_failures
+from kschedctl.reports.wording.sentences import never_preempts_text
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 

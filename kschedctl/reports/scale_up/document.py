@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.reports.diagnostic.subject import ScreenSubject
-from kschedctl.reports.document import Block, FactList, KeyFigure
+from kschedctl.reports.layout.document import Block, FactList, KeyFigure
 from kschedctl.reports.model import ClusterSummary
 
 

@@ -9,7 +9,7 @@ from kschedctl.autoscaling.results import pool_title
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
-from kschedctl.reports.prices import format_price
+from kschedctl.reports.wording.prices import format_price
 
 _MAX_LINES: Final = 6
 

@@ -9,9 +9,9 @@ from typing import Annotated, Final
 
 from kschedctl.objects.go_semantics import INT64_MAX
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.charts import Curve, CurveChart
-from kschedctl.reports.output_media import UNLIMITED
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.charts import Curve, CurveChart
+from kschedctl.reports.layout.output_media import UNLIMITED
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import PODS, Utilization
 

@@ -13,7 +13,7 @@ from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
-from kschedctl.causes.symptom import filter_rejection
+from kschedctl.causes.symptoms.symptom import filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural

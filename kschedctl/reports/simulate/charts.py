@@ -7,14 +7,14 @@ from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import Chart, StackedBars
-from kschedctl.reports.free_capacity.eligible_nodes import eligible_for_any_pod
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.layout.charts import Chart, StackedBars
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.simulate.allocation import allocation_charts
+from kschedctl.reports.simulate.failures import eligible_for_any_pod
 from kschedctl.reports.simulate.model import Simulation, WorkloadPlacement
 from kschedctl.reports.simulate.pool_chart import pool_charts, pool_loads
 from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
-from kschedctl.reports.tone import Tone
 
 _MAX_BARS: Final = 30
 

@@ -11,22 +11,22 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
     MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.key_figures import simulate_key_figures
-from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
-from kschedctl.reports.placeholders import node_placeholder
+from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.placeholders import node_placeholder
+from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
 from kschedctl.reports.simulate.charts import build_charts
 from kschedctl.reports.simulate.failures import pending_reasons
+from kschedctl.reports.simulate.key_figures import simulate_key_figures
 from kschedctl.reports.simulate.model import (
     EvictedVictim,
     PendingGroup,
@@ -47,7 +47,7 @@ from kschedctl.reports.simulate.subject import (
 )
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
+from kschedctl.reports.wording.header import already_pending_facts, header_line
 
 _POD_KIND: Final = "Pod"
 _MAX_ROWS: Final = 20

@@ -6,15 +6,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.reports.document import (
+from kschedctl.reports.facts.nodes import rejecting_nodes, worded_rows
+from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
+from kschedctl.reports.layout.document import (
     Block,
     FilterTable,
     MediaSpecificBlock,
     ReasonsForPods,
     ReasonsTable,
 )
-from kschedctl.reports.facts.nodes import rejecting_nodes, worded_rows
-from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.other_schedulers import pending_message
@@ -38,3 +39,9 @@ def reasons_table(title: str, groups: Iterable[PendingGroup]) -> ReasonsTable:
 def _reasons_of(group: PendingGroup) -> ReasonsForPods:
     titles = sentences.pending_group_title(group), sentences.pending_group_title(group, 0)
     return ReasonsForPods(*titles, list(worded_rows(rejecting_nodes(group.reasons))), pending_message(group))
+
+
+def eligible_for_any_pod(pending_groups: Iterable[PendingGroup]) -> set[str] | None:
+    """Return the nodes that are eligible for some pending pod, or None if no node rejected a pod."""
+    eligible_nodes_per_group = [eligible_nodes(group.reasons) for group in pending_groups if group.reasons]
+    return set[str]().union(*eligible_nodes_per_group) if eligible_nodes_per_group else None

@@ -14,6 +14,7 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, OutcomeName
+from kschedctl.reports.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -27,7 +28,6 @@ from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
 from kschedctl.reports.simulate.outages import Outage
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
-from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
 from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 

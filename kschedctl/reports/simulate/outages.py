@@ -8,7 +8,7 @@ from typing import Annotated
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.wording.sentences import join_names
 
 
 class Outage(ReportObject, frozen=True, kw_only=True):

@@ -9,17 +9,17 @@ from weakref import WeakKeyDictionary
 from msgspec import Struct
 
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.diagnose import find_symptom, trace_origins
+from kschedctl.causes.diagnosis.diagnose import find_symptom, trace_origins
 from kschedctl.causes.facts import Origins
 from kschedctl.causes.pools.scale_up import with_pool_reasons
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.symptom import filter_rejection
+from kschedctl.causes.symptoms.symptom import filter_rejection
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.evaluation import Evaluation

@@ -7,11 +7,11 @@ from typing import Annotated
 
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.document import Block
-from kschedctl.reports.suggest.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
+from kschedctl.reports.layout.document import Block
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.stored import workload_fixes
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.tracked_pod import TrackedPod

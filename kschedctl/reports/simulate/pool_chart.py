@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_sums
-from kschedctl.reports.charts import PoolChart, ShareChange
+from kschedctl.reports.layout.charts import PoolChart, ShareChange
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad
 
 _MAX_POOLS: Final = 8

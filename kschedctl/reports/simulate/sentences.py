@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.objects.units import format_sums
-from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.blocked import named_workload, short_title
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
     ClosedNode,
     EvictedVictim,
@@ -21,6 +20,7 @@ from kschedctl.reports.simulate.model import (
     Rollout,
     Simulation,
 )
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.workloads.workload import WorkloadKey
 
 
@@ -231,3 +231,14 @@ def usage_text(resource: str, load: Load | None) -> str:
         return "-"
     requested_text, allocatable_text = format_sums(resource, (load.requested, load.allocatable))
     return f"{requested_text}/{allocatable_text}"
+
+
+def preemption_warnings(victims: Sequence[EvictedVictim]) -> Iterator[str]:
+    """Name the running pods that are preempted, and those of them that do not come back."""
+    if len(victims) == 1:
+        yield f"The running pod {victims[0].pod} would be preempted."
+    elif victims:
+        workloads = join_names(list(dict.fromkeys(short_title(victim.workload) for victim in victims)), 2)
+        yield f"{plural(len(victims), 'running pod')} of {workloads} would be preempted."
+    if lost := [victim.pod for victim in victims if not (victim.recreated or victim.rolled)]:
+        yield f"No controller recreates {join_names(lost, 2)}."

@@ -12,17 +12,17 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.blocked import named_workload
-from kschedctl.reports.diagnostic.model import Statement
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.document import ReportDocument
-from kschedctl.reports.header import already_pending_warnings
+from kschedctl.reports.fixes import FixReport, is_complete
+from kschedctl.reports.layout.diagnostic import Statement
+from kschedctl.reports.layout.document import ReportDocument
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
-from kschedctl.reports.suggest.fixes import FixReport, is_complete
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.wording.header import already_pending_warnings
 from kschedctl.workloads.workload import WorkloadKey
 
 ONLY_ALREADY_PENDING: Final = "Nothing else fails. To leave out pods that were already pending, add --ignore-pending."

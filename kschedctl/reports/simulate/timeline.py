@@ -10,11 +10,11 @@ from msgspec import Struct, field
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
-from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA
-from kschedctl.reports.requeue_events import requeue_cause_text
-from kschedctl.reports.sentences import join_names
+from kschedctl.reports.layout.document import Block, FactList, MediaSpecificBlock
+from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA
 from kschedctl.reports.simulate.model import TimelineEvent
+from kschedctl.reports.wording.requeue_events import requeue_cause_text
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _MAX_NAMES: Final = 3

@@ -4,22 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from kschedctl.objects.phrases import change_phrase
-from kschedctl.reports.document import Block, MediaSpecificBlock
+from kschedctl.reports.free_capacity.fragmentation import Fragmentation
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
-from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, UNLIMITED, OutputMedium
+from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.layout.document import Block, MediaSpecificBlock
+from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA, UNLIMITED, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, NodeNames, Row, Table, TableBuilder
 from kschedctl.reports.simulate import sentences
-from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad, Simulation
-from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table, TableBuilder
-
-if TYPE_CHECKING:
-    from kschedctl.reports.capacity.model import Capacity
-    from kschedctl.reports.consolidation.model import Consolidation
-    from kschedctl.reports.drain.model import Drain
-    from kschedctl.reports.plan.model import NodePlan
+from kschedctl.reports.simulate.model import ClosedNode, Load, LoadChange, ResourceLoad
 
 _MAX_FULLEST_NODES: Final = 3
 _WIDE_MEDIA: Final = frozenset({OutputMedium.WIDE})
@@ -28,7 +24,27 @@ _COMPACT_MEDIA: Final = BRIEF_MEDIA | {OutputMedium.HTML}
 _ALWAYS_SHOWN: Final = ("cpu", "memory")
 
 
-def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
+class _Report(Protocol):
+    """A report that compares utilization before and after a change."""
+
+    @property
+    def load(self) -> list[ResourceLoad]:
+        """The utilization of each resource."""
+
+    @property
+    def not_counted(self) -> list[ClosedNode]:
+        """The nodes that `load` leaves out."""
+
+    @property
+    def rooms(self) -> list[NodeRoom]:
+        """The capacity of each node."""
+
+    @property
+    def fragmentation(self) -> Fragmentation | None:
+        """The free capacity that pods cannot use."""
+
+
+def utilization_blocks(report: _Report) -> Iterator[Block]:
     """Yield utilization before and after. If nothing changed, there is one column without bars."""
     loads = [load for load in report.load if load.resource in _ALWAYS_SHOWN or (load.after and load.after.requested)]
     if not loads:

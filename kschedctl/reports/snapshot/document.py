@@ -10,14 +10,22 @@ from typing import Any, Final
 from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.units import format_sum
-from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument, Section, TextLines
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
-from kschedctl.reports.output_media import UNLIMITED
-from kschedctl.reports.sentences import format_duration
+from kschedctl.reports.layout.document import (
+    Block,
+    DocumentContext,
+    FactList,
+    Headline,
+    ReportDocument,
+    Section,
+    TextLines,
+)
+from kschedctl.reports.layout.output_media import UNLIMITED
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.snapshot.diff import FieldChange, KindDiff, SnapshotDiff, TotalChange
 from kschedctl.reports.snapshot.info import Gap, SnapshotInfo, SnapshotOrigin
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.wording.sentences import format_duration
 
 _MAX_OBJECTS: Final = 20
 _MAX_FIELDS: Final = 4

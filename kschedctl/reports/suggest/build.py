@@ -29,8 +29,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, join_sentences, lower_first
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.suggest.edits import ReleaseEditor
-from kschedctl.reports.suggest.fixes import (
+from kschedctl.reports.fixes import (
     Correction,
     FixChange,
     FixPlacement,
@@ -39,6 +38,7 @@ from kschedctl.reports.suggest.fixes import (
     RemedyNodes,
     without_kind,
 )
+from kschedctl.reports.suggest.edits import ReleaseEditor
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale

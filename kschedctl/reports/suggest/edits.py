@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.suggest.fixes import HelmValue, ManifestEdit
+from kschedctl.reports.fixes import HelmValue, ManifestEdit
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.value_origins import value_origins

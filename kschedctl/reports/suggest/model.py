@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final
 
 from kschedctl.causes.steps.kinds import Proof
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.suggest.fixes import RemedyChange
+from kschedctl.reports.fixes import RemedyChange
 
 
 class TargetReference(ReportObject, frozen=True, kw_only=True):

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.json_patch import describe_operation
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.diagnostic.paragraphs import edit_lines
-from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.suggest.next_step import step_of_fix
+from kschedctl.reports.diagnostic.next_step import step_of_fix
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
+from kschedctl.reports.layout.paragraphs import edit_lines
 
 _MAX_NAMES = 3
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import asdict
 
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.suggest.fixes import ONE_POD_NOTE, FixChange, FixPlacement, FixReport, RemedyChange
+from kschedctl.reports.fixes import ONE_POD_NOTE, FixChange, FixPlacement, FixReport, RemedyChange
 from kschedctl.reports.suggest.model import RemedyReport, SuggestionReport
 
 

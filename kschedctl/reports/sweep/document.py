@@ -16,23 +16,24 @@ from kschedctl.objects.phrases import (
 )
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.document import (
     Block,
     DocumentContext,
     FactList,
     HeatCell,
     HeatMap,
+    KeyFigure,
     MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.header import already_pending_facts, header_line
-from kschedctl.reports.key_figures import sweep_key_figures
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.key_figures import scenario_figures
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
 from kschedctl.reports.sweep.subject import failure_text, sweep_subject, worst_first
-from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.wording.header import already_pending_facts, header_line
 
 _PENDING: Final = "pending"
 _EVICTIONS: Final = "evictions"
@@ -245,3 +246,11 @@ def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
     longest_axis = next(iter(unassigned), None)
     rows, columns = (longest_axis if index is None else index for index in requested)
     return None if rows is None or columns is None else (rows, columns)
+
+
+def sweep_key_figures(report: SweepReport) -> list[KeyFigure]:
+    """Count scenarios by result, unless this is a dry run."""
+    if report.passed is None:
+        return []
+    passed = sum(trial.passed for trial in report.trials)
+    return scenario_figures(report.scenarios, passed=passed, failed=len(report.failed), errors=len(report.errors))

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
@@ -14,7 +15,6 @@ from kschedctl.reports.model import (
     SimulatedAnswer,
     failure,
 )
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 AxisName = Literal[
     "loseNodes",

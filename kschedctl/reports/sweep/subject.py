@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state
-from kschedctl.reports.header import already_pending_warnings
+from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.sweep.model import SweepReport, SweepTrial
+from kschedctl.reports.wording.header import already_pending_warnings
 
 _QUESTION: Final = "whether all scenarios pass"
 

@@ -11,23 +11,23 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.model import NextStep
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
-from kschedctl.reports.document import Block, DocumentContext, FactList, ReportDocument, Section
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import pod_label, pod_title
 from kschedctl.reports.explain.sentences import known_bug_text
 from kschedctl.reports.explain.subject import explain_answer
-from kschedctl.reports.header import already_pending_facts
+from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.layout.document import Block, DocumentContext, FactList, ReportDocument, Section
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.placeholders import node_placeholder
+from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.reports.model import Blocked, ClusterSummary
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import scale_up_blocks, with_new_nodes_subject
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.subject import simulation_answer
-from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions, VersionNode
+from kschedctl.reports.wording.header import already_pending_facts
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 

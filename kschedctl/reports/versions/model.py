@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
@@ -16,7 +17,6 @@ from kschedctl.reports.model import (
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 
 class ApiChange(ReportObject, frozen=True, kw_only=True):

@@ -129,9 +129,9 @@ class OrdinaryPods:
         self._order: tuple[object, int, Ints] = (None, 0, cluster.present.order)
 
     def evaluate(self, pod: PodRecord) -> Evaluation | None:
-        """Filter the nodes for a caller that selects none. Return None if that takes the plugins.
+        """Filter the nodes without selecting one. Return None if the pod needs the plugins.
 
-        So does a hard spread constraint here, because callers pin the pod to a node or weigh its domains themselves.
+        A pod with a hard spread constraint needs them here, because callers pin it to a node or weigh its domains.
         """
         fit = self.fit(pod, is_for_selection=False)
         return None if fit is None else self._evaluation(fit)

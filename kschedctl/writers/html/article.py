@@ -8,16 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import Chart, PoolChart
-from kschedctl.reports.diagnostic.model import Diagnostic, with_best_alternatives
-from kschedctl.reports.diagnostic.paragraphs import (
-    Paragraph,
-    edit_lines,
-    first_cause_passages,
-    further_passages,
-    step_paragraphs,
-)
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.charts import Chart, PoolChart
+from kschedctl.reports.layout.diagnostic import Diagnostic, with_best_alternatives
+from kschedctl.reports.layout.document import (
     FactList,
     HeatMap,
     KeyFigure,
@@ -25,8 +18,15 @@ from kschedctl.reports.document import (
     ReportDocument,
     blocks_for_medium,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Table
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.paragraphs import (
+    Paragraph,
+    edit_lines,
+    first_cause_passages,
+    further_passages,
+    step_paragraphs,
+)
+from kschedctl.reports.layout.table import Table
 from kschedctl.writers.html.blocks import render_block, render_facts, render_mark
 from kschedctl.writers.html.elements import Markup, element, preformatted
 from kschedctl.writers.html.figures.render_chart import render_chart

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.document import (
     Checklist,
     Fact,
     FactList,
@@ -21,10 +21,10 @@ from kschedctl.reports.document import (
     TextLines,
     blocks_for_medium,
 )
-from kschedctl.reports.node_names import LocatedNode, count_by_pool_or_zone
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Cell, CellKind, Column, FractionCell, NodeNames, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.node_names import LocatedNode, count_by_pool_or_zone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.html.elements import Markup, element, preformatted, text
 from kschedctl.writers.html.figures.fraction_bar import fraction_bar

@@ -13,9 +13,9 @@ from typing import Final
 import msgspec
 
 from kschedctl.objects.report_object import ReportObject
-from kschedctl.reports.charts import NodeGrid
-from kschedctl.reports.document import ReportDocument
-from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.layout.charts import NodeGrid
+from kschedctl.reports.layout.document import ReportDocument
+from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article, quiet_article
 from kschedctl.writers.html.elements import Markup, element, void_element

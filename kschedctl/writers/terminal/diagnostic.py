@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from rich.text import Text
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.diagnostic import paragraphs
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep, ShownEdit, with_best_alternatives
-from kschedctl.reports.diagnostic.paragraphs import Paragraph
+from kschedctl.reports.layout import paragraphs
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit, with_best_alternatives
+from kschedctl.reports.layout.paragraphs import Paragraph
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.terminal.shell_lines import shell_lines
 from kschedctl.writers.terminal.wrapping import wrap_text

@@ -18,8 +18,7 @@ from rich.style import Style
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.diagnostic.paragraphs import Paragraph, first_cause_passages, further_passages
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.document import (
     CAVEAT_LABEL,
     Checklist,
     Fact,
@@ -32,9 +31,10 @@ from kschedctl.reports.document import (
     TextLines,
     blocks_for_medium,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.paragraphs import Paragraph, first_cause_passages, further_passages
+from kschedctl.reports.layout.table import Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.safe_text import escape_workflow_commands, safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import sentence_case

@@ -10,9 +10,9 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import HeatCell, HeatMap
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import HeatCell, HeatMap
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.columns import GAP

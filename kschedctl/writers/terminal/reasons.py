@@ -9,9 +9,9 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.document import NodesRow, ReasonsTable
-from kschedctl.reports.node_names import count_by_pool_or_zone
-from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.layout.document import NodesRow, ReasonsTable
+from kschedctl.reports.layout.node_names import count_by_pool_or_zone
+from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import upper_case

@@ -12,8 +12,8 @@ from rich.padding import Padding
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Cell, CellKind, Column, FractionCell, NodeNames, Row, Table
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Row, Table
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import upper_case

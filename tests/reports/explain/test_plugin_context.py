@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain
+from kschedctl.operations.explain.api import explain
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.plugin_context import cell_text
 from kschedctl.reports.schema import shipped_schema

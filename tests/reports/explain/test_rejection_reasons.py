@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 
 from kschedctl.reports.explain.closest_node import closest_node
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
-from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key, range_text, shortage_text
+from kschedctl.reports.explain.rejection_reasons import group_reasons, range_text, shortage_text
+from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.scheduler.framework.rejection_cause import Cause
 
 CPU = 1000

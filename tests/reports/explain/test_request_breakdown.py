@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain_pod
+from kschedctl.operations.explain.api import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
 from tests.support.builders import made, node, pod
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kschedctl import Cluster, SimulationQuestion, simulate
-from kschedctl.reports.document import blocks_for_medium
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
-from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.document import blocks_for_medium
+from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
 from tests.support.builders import node, pod
 from tests.support.input_files import write_list
 

@@ -3,7 +3,6 @@
 import pytest
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.charts import NodeGroup
 from kschedctl.reports.free_capacity.build import current_node_capacities, node_capacities_before_after
 from kschedctl.reports.free_capacity.charted_resources import charted_resources
 from kschedctl.reports.free_capacity.histogram import histogram
@@ -11,6 +10,7 @@ from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.node_grid import capacity_charts, capacity_grid, node_capacity_text
 from kschedctl.reports.free_capacity.stranded import stranded_capacity
 from kschedctl.reports.free_capacity.utilization_charts import free_capacity_summary, utilization_strips
+from kschedctl.reports.layout.charts import NodeGroup
 from kschedctl.whatif.changes.largest_pods import largest_pods
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.writers.report_kinds import REPORT_KINDS

@@ -5,9 +5,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate import gate
-from kschedctl.reports.document import DocumentContext
+from kschedctl.operations.gate.api import gate
 from kschedctl.reports.gate.comment import documents
+from kschedctl.reports.layout.document import DocumentContext
 from kschedctl.reports.model import Caveat
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.markdown import markdown_pieces

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate import gate
-from kschedctl.reports.document import FilterTable
+from kschedctl.operations.gate.api import gate
 from kschedctl.reports.gate.document import document
+from kschedctl.reports.layout.document import FilterTable
 from kschedctl.writers.ci_annotations import finding_text
 from tests.support import manifests as m
 from tests.support.cases import patched, web

@@ -9,7 +9,7 @@ import yaml
 
 from kschedctl import Cluster
 from kschedctl.errors import InputErrors, KschedError
-from kschedctl.operations.manifests import read_manifests
+from kschedctl.operations.shared.inputs.manifests import read_manifests
 from kschedctl.reports.gate.errors import error_text
 from tests.support import manifests as m
 from tests.support.pull_requests import NODES, app, write

@@ -5,7 +5,7 @@ from io import BytesIO
 import pytest
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate import gate
+from kschedctl.operations.gate.api import gate
 from kschedctl.sources.load import load
 
 CLUSTER = """\

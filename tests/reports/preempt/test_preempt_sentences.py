@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.preempt import preempt
+from kschedctl.operations.preempt.api import preempt
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Aftermath, BudgetCharge, Displaced
 from kschedctl.reports.preempt.subject import preempt_subject

@@ -1,6 +1,6 @@
 """The before-and-after chart of node pools."""
 
-from kschedctl.reports.charts import ShareChange
+from kschedctl.reports.layout.charts import ShareChange
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad
 from kschedctl.reports.simulate.pool_chart import pool_charts, pool_loads
 

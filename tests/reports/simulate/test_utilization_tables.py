@@ -6,12 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.simulate import SimulationQuestion, simulate
-from kschedctl.reports.document import blocks_for_medium
-from kschedctl.reports.output_media import OutputMedium
+from kschedctl.operations.simulate.api import SimulationQuestion, simulate
+from kschedctl.reports.layout.document import blocks_for_medium
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import FractionCell
 from kschedctl.reports.simulate.model import ClosedNode
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import FractionCell
 
 SHOP = Path(__file__).parents[3] / "fixtures/release-shop"
 

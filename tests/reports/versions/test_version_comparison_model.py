@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.simulate import SimulationQuestion, simulate
+from kschedctl.operations.simulate.api import SimulationQuestion, simulate
 from kschedctl.reports.versions.api_changes import api_changes
 from kschedctl.reports.versions.build import compare_simulations
 from kschedctl.scheduler.framework.versions import feature_gates, get_version

@@ -8,9 +8,9 @@ import pytest
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import ConfigurationError
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain, explain_request
-from kschedctl.operations.pod_selection import requests_from_manifests
+from kschedctl.operations.explain.api import explain, explain_request
 from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.operations.shared.inputs.pod_selection import requests_from_manifests
 from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.explain import explain
+from kschedctl.operations.explain.api import explain
 from kschedctl.operations.scheduler import scheduler_of
 from tests.support.fixture_files import TEST_DATA
 

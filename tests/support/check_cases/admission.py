@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
-from kschedctl.operations import manifests
+from kschedctl.operations.shared.inputs import manifests
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, container, cron_job, job, labeled, patched, web, with_last

@@ -8,7 +8,7 @@ from html.parser import HTMLParser
 import pytest
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.reports.charts import (
+from kschedctl.reports.layout.charts import (
     Bar,
     BarChart,
     Curve,
@@ -29,8 +29,8 @@ from kschedctl.reports.charts import (
     UtilizationStrip,
     UtilizationStrips,
 )
-from kschedctl.reports.diagnostic.model import Diagnostic, NextStep
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep
+from kschedctl.reports.layout.document import (
     CheckItem,
     Checklist,
     Fact,
@@ -43,9 +43,9 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.node_names import NamedNode
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, NodeNames, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.figures.axes import ticks
 from kschedctl.writers.html.page import html_pieces

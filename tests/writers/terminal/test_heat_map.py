@@ -2,9 +2,9 @@
 
 import pytest
 
-from kschedctl.reports.document import Headline, HeatCell, HeatMap, ReportDocument
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import Headline, HeatCell, HeatMap, ReportDocument
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.reports.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
-from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
+from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 

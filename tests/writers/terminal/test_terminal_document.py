@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.reports.diagnostic.model import Diagnostic, Statement
-from kschedctl.reports.document import (
+from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
+from kschedctl.reports.layout.document import (
     Fact,
     FactList,
     Headline,
@@ -12,9 +12,9 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import Column, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import Column, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 

@@ -3,8 +3,8 @@
 import pytest
 from msgspec import Struct
 
-from kschedctl.reports.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.reports.document import Headline, ReportDocument
-from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import CellKind, Column, FractionCell, LazyRows, NodeNames, Row, Table
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import Headline, ReportDocument
+from kschedctl.reports.layout.output_media import OutputMedium
+from kschedctl.reports.layout.table import CellKind, Column, FractionCell, LazyRows, NodeNames, Row, Table
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.reports.document import FactList, Headline, ReasonsTable, ReportDocument, Section, TextLines
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.document import FactList, Headline, ReasonsTable, ReportDocument, Section, TextLines
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces
 from kschedctl.writers.terminal.wrapping import split_at_separators

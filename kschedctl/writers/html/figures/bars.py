@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.reports.charts import BarChart, StackedBars
-from kschedctl.reports.tone import Tone
+from kschedctl.reports.layout.charts import BarChart, StackedBars
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import ticks, x_axis
 from kschedctl.writers.html.figures.legend import legend_line

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.reports.table import FractionCell
+from kschedctl.reports.layout.table import FractionCell
 from kschedctl.writers.html.elements import Markup, element, stretched_svg
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import NodeGrid, NodeGroup
+from kschedctl.reports.layout.charts import NodeGrid, NodeGroup
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.html.elements import Markup, element
 from kschedctl.writers.html.embedded_json import json_script

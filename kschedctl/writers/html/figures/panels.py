@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.reports.charts import Panel, PanelChart
+from kschedctl.reports.layout.charts import Panel, PanelChart
 from kschedctl.writers.html.elements import Markup, element
 
 

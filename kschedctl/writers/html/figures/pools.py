@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.reports.charts import PoolChart, ShareChange
+from kschedctl.reports.layout.charts import PoolChart, ShareChange
 from kschedctl.writers.html.elements import Markup, element, stretched_svg
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.reports.charts import (
+from kschedctl.reports.layout.charts import (
     BarChart,
     Chart,
     CurveChart,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.reports.charts import TreeBranch, TreeChart
+from kschedctl.reports.layout.charts import TreeBranch, TreeChart
 from kschedctl.writers.html.elements import Markup, element
 
 _MAX_OPEN_CHILDREN: Final = 40

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from kschedctl.reports.charts import UtilizationStrip, UtilizationStrips
+from kschedctl.reports.layout.charts import UtilizationStrip, UtilizationStrips
 from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import plot, ticks
 

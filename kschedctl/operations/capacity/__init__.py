@@ -1,0 +1,1 @@
+"""`capacity`: how many more pods fit, and how full each pool is."""

@@ -1,0 +1,194 @@
+"""The Python API of `capacity` without a workload: how full each pool is, and how much growth fits.
+
+    from kschedctl import Cluster, capacity_overview
+
+    answer = capacity_overview(Cluster.load("prod.json.gz").since("last-week.json.gz"))
+    for pool in answer.pools:
+        print(pool.pool, pool.room, pool.node_loss)
+
+The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import BinaryIO, Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.errors import InputError, Place
+from kschedctl.findings.checks.decisions import NO_REQUESTS
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.answer import SimulatedQuestion, answer
+from kschedctl.operations.shared.diagnosis.blocked import blocked_by_reason, blocked_cluster
+from kschedctl.operations.shared.diagnosis.pool_losses import PoolLosses
+from kschedctl.operations.shared.diagnosis.risk_causes import blocked_by_growth
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.overview.build import growth_report, pool_report, trend_report
+from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.reports.wording.set_aside import SetAside
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.whatif.changes.growth import Grow, stores_without_disks
+from kschedctl.whatif.growth.placeholders import is_placeholder_task
+from kschedctl.whatif.growth.pools import grown_share, pools_of
+from kschedctl.whatif.growth.search import GrowthSearch
+from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
+from kschedctl.whatif.growth.usable_nodes import UsableNodes
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads.workload import WorkloadKey
+
+
+class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `capacity_overview`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        growing_namespace: The only namespace whose workloads grow, or None for all.
+        fail_mode: What happens to the nodes that fail.
+        allows_estimates: Let the growth of single pools be an estimate. The overall figure is always confirmed.
+    """
+
+    growing_namespace: str | None = None
+    fail_mode: FailMode = FailMode.GONE
+    allows_estimates: bool = False
+
+
+_DEFAULT_QUESTION: Final = OverviewQuestion()
+
+
+def capacity_overview(
+    cluster: Cluster,
+    question: OverviewQuestion = _DEFAULT_QUESTION,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> CapacityOverview:
+    """Measure each pool after the manifests and changes, and find by simulation how much its workloads can grow.
+
+    Raises:
+        UsageError: The target of a change was not found, or no workload of the namespace grows.
+        InputError: The input has no Nodes, the earlier state lacks pods, or the manifests are invalid.
+    """
+    return _overview(PreparedSimulation.read(cluster, question, stdin, observer), question, observer)
+
+
+def _overview(
+    prepared: PreparedSimulation, question: OverviewQuestion, observer: Observer = SILENT, *, tests_fix: bool = False
+) -> CapacityOverview:
+    cluster = prepared.cluster
+    cluster.require_nodes()
+    spec = prepared.plan()
+    selection = f"namespace/{question.growing_namespace}" if question.growing_namespace else ""
+    growth_spec = replace(spec, ignore_pending=True)
+    search = GrowthSearch(
+        cluster.session, prepared.scheduling, growth_spec, selection, question.fail_mode, partial(_diagnose, cluster)
+    )
+    simulator = search.simulator
+    settled = SimulationResult(simulator, spec, cluster.session)
+    since = _trend(cluster, settled)
+    header = prepared.checked(prepared.settled(settled, Effects(changes=True)))
+    caveats: list[Caveat] = []
+
+    def check_new_pods(trial: GrowthTrial) -> None:
+        checked = prepared.checked(SettledCluster(cluster.input, trial, further=Effects(changes=True)))
+        # Where imagined pods would pile up says nothing about the cluster. The pools count the real ones.
+        caveats.extend(caveat for caveat in checked.cluster.caveats if caveat.code != NO_REQUESTS.id)
+
+    pools = pools_of(simulator.session.cluster, simulator.api_state)
+    pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)
+    losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
+    growing = {workload.key for workload in search.workloads}
+    surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}
+    growth, by_pool = search.run(
+        pools,
+        surviving,
+        check_new_pods,
+        observer,
+        only_first_step=tests_fix,
+        estimates_pools=question.allows_estimates,
+    )
+    usable_nodes = UsableNodes(simulator, pools)
+    stores = stores_without_disks(simulator.api_state, max(growth.percent, 1) if growth else 1, selection)
+    if cluster.session.has_autoscaler and not cluster.autoscales:
+        reason = "to count the nodes that the autoscaler can add, use --autoscale"
+        caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))
+    if any(loss.survives is False for loss in losses.values()):
+        caveats += cluster.caveats(Disruptions(cluster.input, settled, FailureTolerance(), leaves_pods_pending=True))
+    if growth and not growth.percent and growth.obstacle and growth.obstacle.depends_on_order:
+        caveats.append(
+            caveat_of(ORDER_DEPENDENT.finding("depending on timing, some growth may fit"), cluster.allowed_caveats)
+        )
+    counted_nodes = {name for pool in pools for name in pool.nodes}
+    other_nodes = [node for node in simulator.api_state.nodes if node.name not in counted_nodes]
+    report = CapacityOverview(
+        scheduler=header.scheduler,
+        cluster=with_caveats(header.cluster, *caveats),
+        changes=list(prepared.change_texts),
+        namespace=question.growing_namespace,
+        growing_workloads=len(search.workloads),
+        growing_share=grown_share(pools, growing),
+        growth=growth_report(growth) if growth else None,
+        pools=[
+            pool_report(
+                settled, pool, by_pool.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
+            )
+            for pool in pools
+        ],
+        other_nodes=[node.name for node in other_nodes],
+        unready_nodes=[node.name for node in other_nodes if _is_unready(node)],
+        since=since,
+        pending_pods=sum(not is_placeholder_task(pod) for pod in settled.pending),
+        namespace_share=grown_share(pools, growing, Grow(0, selection).scope(simulator.api_state))
+        if selection
+        else None,
+        set_aside=SetAside(
+            pending=sorted(simulator.api_state.set_aside),
+            pinned=list(dict.fromkeys(workload for loss in losses.values() for workload in loss.pinned)),
+            stores=list(map(named, stores)),
+        ),
+    )
+    obstacle = growth.obstacle if growth and not growth.percent else None
+    failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
+    simulated = SimulatedQuestion(
+        spec=growth_spec,
+        later_trials=[Question(partial(run_growth, failed_growth))] if failed_growth else [],
+        find_blocked=lambda: [obstacle.cause] if obstacle else [],
+        final_session=simulator.session,
+        ask_again=lambda changed: _overview(changed, question, tests_fix=True),
+    )
+    return answer(prepared, simulated, lambda _: report)
+
+
+def _is_unready(node: Node) -> bool:
+    return any(condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions)
+
+
+def _diagnose(cluster: Cluster, result: SimulationResult, key: WorkloadKey) -> BlockedWorkload:
+    for entry in blocked_by_growth(cluster, result, [key]):
+        return blocked_workloads([entry], blocked_cluster(cluster, result))[0]
+    text = "its new pods depend on a scheduling gate, another scheduler or a kind that the input lacks"
+    return blocked_by_reason(BlockReason(Stage.SCHEDULE, "not-judged", None, text), key)
+
+
+def _trend(cluster: Cluster, settled: SimulationResult) -> CapacityTrend | None:
+    """Settle the earlier state too, so that a pod that was about to be scheduled is no change."""
+    if (earlier := cluster.earlier) is None:
+        return None
+    if earlier.is_partial or Pod in earlier.unknown_kinds:
+        hint = "Pass a snapshot with the pods of all namespaces."
+        raise InputError("the input for --since lacks pods", place=Place(file=earlier.name), hint=hint)
+    session = cluster.with_autoscaling(False).session.with_objects(earlier.objects, cluster.options)
+    return trend_report(earlier.name, simulate(session, cluster.options, SimulationSpec()), settled)

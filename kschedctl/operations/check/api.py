@@ -1,0 +1,420 @@
+"""The Python API of `check`: which workloads would not come back.
+
+    from kschedctl import CheckQuestion, Cluster, check
+
+    answer = check(Cluster.load("prod.json.gz"), CheckQuestion(namespace="shop"))
+    for risk in answer.failing:
+        print(risk.title, risk.event, risk.effect, risk.cause.text)
+
+The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence, Set
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.errors import UsageError
+from kschedctl.findings.checks.handwritten import WORKLOAD_PODS_MISSING
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.objects.choices import WithChoices
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.selectors import Selector
+from kschedctl.objects.well_known import ACCEPT_RISKS
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain.shortfalls import StuckWorkloads
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
+from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.check.build import pool_reports, scale_up_reports
+from kschedctl.reports.check.model import Check, CheckedWorkload, RiskGroup, WorkloadRisk
+from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
+from kschedctl.whatif.risks.search import RiskImpact
+from kschedctl.whatif.simulate import simulate
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+_MAX_LINKS: Final = 4
+_QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
+"""A queue exists to make workloads wait for these reasons."""
+
+
+class CheckQuestion(WithChoices, frozen=True, kw_only=True):
+    """Options for `check`.
+
+    Attributes:
+        namespace: Check only the workloads in this namespace.
+        selector: Check only the workloads whose own labels, or whose pods' labels, match this selector.
+        fail_on: The mildest effect that makes the verdict no.
+        baseline: The report of an earlier run. Its risks do not count unless their effect is worse now.
+        fail_mode: Whether the Node objects of failed nodes are deleted, or stay unreachable.
+        is_fail_mode_assumed: Report it if a workload comes back only in that mode.
+    """
+
+    namespace: str | None = None
+    selector: str = ""
+    fail_on: RiskEffect = RiskEffect.DOWN
+    baseline: Check | None = None
+    fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
+
+
+_DEFAULT_QUESTION: Final = CheckQuestion()
+
+_RiskRow = tuple[WorkloadRisk, FoundRisk]
+"""A risk as it is reported, and the search result behind it."""
+
+
+def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, observer: Observer = SILENT) -> Check:
+    """Simulate pod deletions, rollouts, drains and the loss of each node and zone, and rank what they do.
+
+    The nodes that the cluster's autoscalers would add count.
+
+    Raises:
+        UsageError: The selector is invalid, or no workload matches.
+        InputError: The input has no Nodes.
+    """
+    return _check(cluster, question, list(DisruptionKind), observer)
+
+
+def _check(
+    cluster: Cluster,
+    question: CheckQuestion,
+    kinds: Sequence[DisruptionKind],
+    observer: Observer,
+    *,
+    only_verdict: bool = False,
+) -> Check:
+    cluster.require_nodes()
+    cluster = cluster.with_autoscaling() if cluster.session.has_autoscaler else cluster
+    selector = Selector(parse_selector(question.selector) if question.selector else ())
+
+    def selects(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
+        is_match = not question.selector or any(selector.matches(obj.metadata.labels) for obj in objects)
+        return is_match and question.namespace in (None, key.namespace)
+
+    def minds_node_loss(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
+        return DisruptionKind.NODE_LOSS not in _accepted_kinds(key, objects, SILENT)
+
+    cluster = _with_unrelated_pods(cluster, selects)
+    prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
+    settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
+    risks = ClusterRisks(
+        cluster,
+        settled,
+        selects,
+        question.fail_mode,
+        fail_on=question.fail_on,
+        assumes_mode_for=minds_node_loss if question.is_fail_mode_assumed else None,
+    )
+    stuck = StuckWorkloads(cluster.with_restorations({}), question.namespace)
+    shortfalls = _selected_shortfalls(stuck, risks, selects)
+    if not (risks.pods or shortfalls):
+        hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
+        raise UsageError("no workloads found", hint=hint)
+    header = prepared.checked(prepared.settled(settled))  # before the trials add their own assumptions
+    found_risks = []
+    for risk in risks.find(kinds, observer):
+        found_risks.append(risk)
+        if (
+            only_verdict
+            and not risk.is_expected
+            and _risk_report(risk, risks, question, SILENT).fails(question.fail_on)
+        ):
+            break
+    rows = _ranked_risks(risks, found_risks, shortfalls, stuck, question, observer)
+    groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
+    report = _check_report(header, risks, question, shortfalls, rows, groups)
+    failing = _failing_risks(report, rows)
+    if failing:
+        report = replace(report, blocked_workloads=_blocked_entries(failing, risks))
+    if failing and cluster.earlier is not None:
+        from kschedctl.operations.check.since import since_for_risks
+
+        since = since_for_risks(cluster, failing)
+        report = replace(report, cluster=since.added_to(report.cluster))
+        risks.cluster = since.cluster
+    open_groups = _open_groups(groups)
+    if not (open_groups and cluster.options.fixes):
+        return report
+    from kschedctl.operations.check.fixes import with_fixes
+    from kschedctl.operations.shared.inputs.apply_changes import (
+        with_changes_applied,  # a healthy cluster needs neither
+    )
+
+    def check_with(changes: Sequence[Change], tried: Sequence[DisruptionKind], *, only_verdict: bool = False) -> Check:
+        changed = with_changes_applied(risks.cluster, changes)
+        changed = changed.with_options(replace(changed.options, fixes=False))
+        return _check(changed, question, tried, SILENT, only_verdict=only_verdict)
+
+    observer.progress("Searching for fixes", 0, None)
+    with fix_errors():
+        return with_fixes(report, open_groups, risks, check_with)
+    return report
+
+
+def _with_unrelated_pods(cluster: Cluster, selects: Selects) -> Cluster:
+    """Tell the node autoscalers which pending pods are outside the selection."""
+    session = cluster.session
+    unrelated = set()
+    for record in session.pending() if cluster.autoscales else ():
+        if (pod := record.pod.source) is not None:
+            key = cluster.records.store.workload_of(pod)
+            workload = cluster.records.store.ownership.workload(key)
+            if not selects(key, [workload, pod] if workload else [pod]):
+                unrelated.add((pod.namespace, pod.name))
+    if not unrelated:
+        return cluster
+    settings = replace(session.autoscaling, unrelated_pods=frozenset(unrelated))
+    return cluster.with_session(session.with_autoscaling(settings))
+
+
+def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Selects) -> list[Explanation]:
+    """Return the reports on the selected workloads that lack pods now."""
+    reports = (report for report in stuck.reports if report.shortfall)
+    return [report for report in reports if selects(key := _workload(report), risks.objects_of(key))]
+
+
+def _ranked_risks(
+    risks: ClusterRisks,
+    in_trials: Sequence[FoundRisk],
+    shortfalls: Sequence[Explanation],
+    stuck: StuckWorkloads,
+    question: CheckQuestion,
+    observer: Observer,
+) -> list[_RiskRow]:
+    """Return the risks of the trials and of today's shortfalls with their root causes, the worst first."""
+    found_risks = [*in_trials, *_shortfall_risks(shortfalls, in_trials, stuck)]
+    rows = ((_risk_report(risk, risks, question, observer), risk) for risk in _traced(found_risks, risks))
+    return sorted(rows, key=_rank)
+
+
+def _check_report(
+    header: ReportHeader,
+    risks: ClusterRisks,
+    question: CheckQuestion,
+    shortfalls: Sequence[Explanation],
+    rows: Sequence[_RiskRow],
+    groups: Sequence[Sequence[_RiskRow]],
+) -> Check:
+    group_indexes = {group[0][1].group: index for index, group in enumerate(groups)}
+    return Check(
+        scheduler=header.scheduler,
+        cluster=_cluster_summary(header.cluster, risks, question, shortfalls, rows),
+        fail_on=question.fail_on,
+        fail_mode=risks.fail_mode,
+        events=[kind for kind in DisruptionKind if risks.search.has_trials(kind)],
+        workloads=[
+            CheckedWorkload(
+                workload=named(key),
+                running=len(risks.search.running.get(key, ())),
+                desired=risks.desired(key),
+                tried=risks.is_tried(key),
+            )
+            for key in sorted({*risks.pods, *map(_workload, shortfalls)})
+        ],
+        risks=[replace(risk, group=group_indexes[found_risk.group]) for risk, found_risk in rows],
+        groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
+        pools=list(pool_reports(risks.settled.session.cluster)),
+        scale_ups=list(scale_up_reports(risks.search.scale_ups.new_nodes)),
+        fewer_orders=risks.search.with_fewer_orders,
+    )
+
+
+def _cluster_summary(
+    summary: ClusterSummary,
+    risks: ClusterRisks,
+    question: CheckQuestion,
+    shortfalls: Sequence[Explanation],
+    rows: Sequence[_RiskRow],
+) -> ClusterSummary:
+    """Add the caveats of the trials, and drop those about other namespaces."""
+    explained = {*(risk.workload for _, risk in rows), *map(_workload, shortfalls)}
+    summary = with_caveats(
+        summary,
+        *risks.caveats,
+        *(caveat for report in shortfalls for caveat in report.cluster.caveats if caveat.is_open),
+        *_untried_caveats(risks, explained),
+        *_order_caveats((risk for risk, _ in rows), question, risks.cluster),
+    )
+    return replace(summary, caveats=[caveat for caveat in summary.caveats if _concerns(caveat, question.namespace)])
+
+
+def _failing_risks(report: Check, rows: Sequence[_RiskRow]) -> list[FoundRisk]:
+    failing_ids = set(map(id, report.failing))
+    return [found_risk for risk, (_, found_risk) in zip(report.risks, rows, strict=True) if id(risk) in failing_ids]
+
+
+def _open_groups(groups: Iterable[Sequence[_RiskRow]]) -> list[list[FoundRisk]]:
+    """Return the open risks of each group that has any."""
+    return list(filter(None, ([found_risk for risk, found_risk in group if risk.is_open] for group in groups)))
+
+
+def _workload(report: Explanation) -> WorkloadKey:
+    assert report.shortfall is not None
+    workload = report.shortfall.workload
+    return WorkloadKey(workload.kind, workload.namespace or "", workload.name)
+
+
+def _shortfall_risks(
+    reports: Iterable[Explanation], found_risks: Iterable[FoundRisk], workloads: StuckWorkloads
+) -> Iterator[FoundRisk]:
+    """Yield a risk for each workload that lacks pods for a reason other than the scheduler."""
+    stuck = {risk.workload for risk in found_risks if risk.kind is DisruptionKind.NOW}
+    for report in sorted(
+        reports, key=lambda report: bool(report.shortfall and report.shortfall.blocked_by.code in CONSEQUENCES)
+    ):
+        if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
+            stuck.add(key)
+            entry = workloads.entry(shortfall)
+            impact = RiskImpact(key, Disruption(DisruptionKind.NOW), RiskEffect.STUCK, shortfall.ready, entry)
+            yield FoundRisk([impact], entry, shortfall.blocked_by.code in _QUEUED_CODES, shortfall.blocked_by.message)
+
+
+def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
+    """Pass the risks through `blocked_workloads`. Those that are true by design need no root cause."""
+    found_risks = [
+        replace(risk, blocked=replace(risk.blocked, settings=risk.blocked.cause.settings()))
+        if risk.is_expected
+        else risk
+        for risk in found_risks
+    ]
+    if not (unexpected := [risk for risk in found_risks if not risk.is_expected]):
+        return list(found_risks)
+    from kschedctl.causes.diagnosis.blocked import blocked_workloads  # a healthy cluster needs neither
+    from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster
+
+    entries = (replace(risk.blocked, during=risk.kind.value) for risk in unexpected)
+    traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
+    entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
+    return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found_risks])
+
+
+def _blocked_entries(failing: Sequence[FoundRisk], risks: ClusterRisks) -> list[Blocked]:
+    """Return the worst risk of each workload, with its facts."""
+    from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster  # a healthy cluster needs neither
+    from kschedctl.reports.facts.build import reports_with_facts
+
+    entries = (own[0].blocked for own in grouped(failing, lambda risk: risk.blocked.workload))
+    return reports_with_facts(entries, blocked_cluster(risks.cluster, risks.settled))
+
+
+def _grouped_by_root(found_risks: Sequence[FoundRisk]) -> list[FoundRisk]:
+    """Move each workload that waits for another into the group of its root."""
+    groups = {
+        (risk.workload, risk.blocked.cause.code): risk.group
+        for risk in reversed(found_risks)
+        if not (risk.is_expected or risk.blocked.chain)
+    }
+
+    def group_of(risk: FoundRisk) -> Hashable:
+        if risk.is_expected or (chain := risk.blocked.chain) is None:
+            return risk.group
+        root = chain.root.workload, chain.root.cause.code
+        return groups.get(root, root)
+
+    return [replace(risk, group=group_of(risk)) for risk in found_risks]
+
+
+def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
+    workload = named(risk.workload)
+    worst = risk.impacts[0]
+    ranks = question.baseline.worst_ranks if question.baseline else {}
+    earlier_rank = ranks.get((workload, risk.kind), ranks.get((named(risks.former_key(risk.workload)), risk.kind)))
+    return WorkloadRisk(
+        workload=workload,
+        event=risk.kind,
+        effect=risk.effect,
+        targets=risk.targets,
+        running=worst.running,
+        desired=risks.desired(risk.workload),
+        likelihood=worst.likelihood,
+        expected=risk.is_expected,
+        accepted=risk.kind in _accepted_kinds(risk.workload, risks.objects_of(risk.workload), observer),
+        known=earlier_rank is not None and earlier_rank <= risk.effect.rank,
+        cause=blocked_report(risk.blocked).cause,
+        group=0,
+        root=chain_report(risk.blocked.chain) if risk.blocked.chain else None,
+    )
+
+
+def _accepted_kinds(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:
+    values = (obj.metadata.annotations.get(ACCEPT_RISKS, "") for obj in objects)
+    names = {name.strip() for value in values for name in value.split(",")} - {""}
+    if unknown := sorted(names - {"all", *DisruptionKind}):
+        observer.warning(
+            f"{key}: {ACCEPT_RISKS} has the unknown event {unknown[0]!r}; use {', '.join(DisruptionKind)} or all"
+        )
+    return set(DisruptionKind) if "all" in names else names
+
+
+def _rank(row: _RiskRow) -> tuple[object, ...]:
+    risk = row[0]
+    order = list(DisruptionKind).index(risk.event)
+    return not risk.is_open, risk.expected, risk.likelihood == "possible", risk.effect.rank, order, -risk.desired
+
+
+def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
+    """Order the causes. Of those that fail the check, and of the others, a wrong setting comes before a shortage."""
+    worst, found_risk = row
+    is_mild = worst.effect.rank > question.fail_on.rank
+    lacks_spare_nodes = found_risk.is_shortage and worst.event is not DisruptionKind.NOW
+    return not worst.is_open, worst.expected, worst.likelihood == "possible", is_mild, lacks_spare_nodes
+
+
+def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
+    severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= question.fail_on.rank)
+    if names := list(dict.fromkeys(short_name(risk.workload) for risk in severe if risk.likelihood == "possible")):
+        finding = ORDER_DEPENDENT.finding(f"depending on timing, {format_names(names, 2)} may not come back")
+        yield caveat_of(finding, cluster.allowed_caveats)
+
+
+def _untried_caveats(risks: ClusterRisks, explained: Set[WorkloadKey]) -> Iterator[Caveat]:
+    reported = risks.cluster.input.omissions.incomplete_workloads.keys() | explained
+    without_pods = (key for key, pods in risks.pods.items() if not pods and risks.desired(key) and key not in reported)
+    # The checks of the input cover the workloads that have no owner.
+    if keys := [key for key in without_pods if any(obj.metadata.controller for obj in risks.objects_of(key))]:
+        message = f"the cluster input has no pods of {format_names([key.in_words for key in keys])}"
+        yield caveat_of(WORKLOAD_PODS_MISSING.finding(message, keys), risks.cluster.allowed_caveats)
+
+
+def _concerns(caveat: Caveat, namespace: str | None) -> bool:
+    return not (namespace and caveat.objects) or any(obj.namespace in (None, namespace) for obj in caveat.objects)
+
+
+def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
+    entry = entries[0]
+    roots = [chain_report(other.chain) for other in entries if other.chain]
+    waiting = list(dict.fromkeys(link.text for root in roots for link in reversed(root.links)))[:_MAX_LINKS]
+    if entry.chain is not None:
+        main, *others = roots[0].facts
+        is_listed = any(other.workload == entry.chain.root.workload and not other.chain for other in entries)
+        text = "; ".join(roots[0].facts)
+        diagnosis = RootCause(
+            code=roots[0].code, summary=text, text=text, next_step=roots[0].next_step, next_step_first=not is_listed
+        )
+        return RiskGroup(facts=[f"{entry.chain.root.workload}: {main}", *waiting, *others], diagnosis=diagnosis)
+    cause = cause_report(entry.cause)
+    if isinstance(entry.cause, StageCause):
+        return RiskGroup(facts=[*cause.lines(), *waiting], next_step=cause.next_step)
+    return RiskGroup(facts=[*cause.lines(), *waiting], diagnosis=cause)

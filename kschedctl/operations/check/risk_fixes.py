@@ -1,0 +1,162 @@
+"""Search for the changes that remove a group of risks."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from functools import cache
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.fix import Fix
+from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
+from kschedctl.causes.pods.replicas_together import spread_candidates
+from kschedctl.causes.stages.controllers import ReplicasTogether
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.node import Node
+from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
+from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
+from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all
+from kschedctl.operations.shared.fixes.questions import Advice, definitions_of, fixes_among
+from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.search import affected_workloads
+from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+_MAX_SIMULATIONS: Final = 3
+_MAX_SPREAD_WORKLOADS: Final = 10
+_NEW_PODS: Final = FailedSimulation(Question(), lambda pod: not pod.was_pending)
+
+
+@best_effort
+def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix]:
+    """Return the fixes with which the workloads of a group no longer have its cause, in any of its disruptions."""
+    group = sorted(group, key=lambda risk: list(DisruptionKind).index(risk.kind))
+    kind = group[0].kind
+    code = group[0].blocked.cause.code
+    if isinstance(cause := group[0].blocked.cause, ReplicasTogether):
+        return _spread_fixes(risks, group, cause.topology_key)
+    if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
+        return []
+    if kind is DisruptionKind.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
+        return []  # only giving up the data would help
+    cluster = risks.cluster
+    keys = {risk.workload for risk in group}
+    if kind is DisruptionKind.NOW and not group[0].cycles:  # the cluster has recorded a refusal
+        return fixes_for_all(cluster, (), sorted(keys))
+    prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
+
+    @cache
+    def simulation_of(disruption: Disruption) -> FailedSimulation:
+        return FailedSimulation(
+            Question() if disruption.kind is DisruptionKind.NOW else Question(disruption.after_changes),
+            lambda pod: pod.workload in keys,
+            own_problem=lambda result: "" if keys.isdisjoint(affected_workloads(result)) else "affected",
+        )
+
+    worst = group[0].impacts[0].disruption
+    main = simulation_of(replace(worst, targets=()) if kind is DisruptionKind.POD_DELETION else worst)
+
+    def has_cause(risk: FoundRisk) -> bool:
+        """If nodes are gone, the scheduler can have the same reason because of that."""
+        is_comparable = risk.kind is DisruptionKind.ROLLOUT or not risk.blocked.reasons
+        return is_comparable and risk.blocked.cause.code == code
+
+    kinds = dict.fromkeys(
+        risk.kind for risk in group if risk.kind in (kind, DisruptionKind.ROLLOUT) or not group[0].blocked.reasons
+    )
+
+    def find_failures(result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
+        if main.problem(result):
+            return FixOutcome([main])
+        settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
+        if _NEW_PODS.problem(settled):
+            return FixOutcome([_NEW_PODS])
+        suspects = _suspect_targets(risks, group)
+        changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
+        is_unchanged = result is first and len(kinds) == 1
+        known = risks.found_so_far(kind, keys) if is_unchanged else []
+        failing = dict.fromkeys(
+            impact.disruption
+            for risk in known or changed.find(kinds)
+            for impact in risk.impacts
+            if impact.obstacle and not risk.is_expected and (risk.kind is kind or has_cause(risk))
+        )
+        # A node that a step has added may have another name next time.
+        repeatable = [
+            disruption
+            for disruption in failing
+            if disruption.target in nodes or not settled.api_state.find(Node, disruption.target)
+        ]
+        return FixOutcome(
+            list(map(simulation_of, repeatable[:_MAX_SIMULATIONS])),
+            is_blocked=bool(failing and not repeatable),
+            keeps_cause=True,
+        )
+
+    nodes = set(cluster.session.cluster.nodes.names)
+    first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
+    pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
+    Diagnoser(cluster, {}).inspect(first, [replicas[0] for replicas in pods.values()])
+    find_failures_cycles = _disruption_count(group, kind) * len(first.tasks)
+    advice = Advice(
+        prepared,
+        prepared.scheduling,
+        first,
+        main.question,
+        find_failures,
+        find_failures_cycles,
+        counts_blocker=lambda blocker: not keys.isdisjoint(map(WorkloadKey.parse, blocker.workloads)),
+    )
+    return advice.fixes
+
+
+def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:
+    """Return the targets of a group's risks, or None if any node can affect its workloads."""
+    # The loss of a node without their pods hits the workloads only through preemption.
+    hosts = {pod.spec.node_name for risk in group for pod in risks.pods.get(risk.workload, ())}
+    node_risks = (risk for risk in group if risk.kind in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN))
+    are_victims = any(not hosts.issuperset(risk.targets) for risk in node_risks)
+    return None if are_victims else {target for risk in group for target in risk.targets}
+
+
+def _disruption_count(group: Sequence[FoundRisk], kind: DisruptionKind) -> int:
+    return len({impact.disruption for risk in group if risk.kind is kind for impact in risk.impacts})
+
+
+def _among(keys: Container[WorkloadKey]) -> Selects:
+    return lambda key, _: key in keys
+
+
+def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key: str) -> list[Fix]:
+    """Give each Deployment the first candidate that spreads its pods without giving it another risk."""
+    cluster = risks.cluster
+    store = risks.settled.api_state
+    workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
+    deployments = [workload for workload in workloads if isinstance(workload, Deployment)][:_MAX_SPREAD_WORKLOADS]
+    options = [[(step,) for step in spread_candidates(deployment, topology_key)] for deployment in deployments]
+    kinds = [DisruptionKind.NOW, DisruptionKind.ROLLOUT, DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN, group[0].kind]
+    keys = frozenset(risk.workload for risk in group)
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        changed = with_changes_applied(cluster, changes)
+        patched = {reference_key(change.reference) for change in changes if isinstance(change, JsonPatch)}
+        settled = simulate(changed.session, risks.settled.session.scheduler.options, SimulationSpec())
+        after = ClusterRisks(changed, settled, _among(patched), risks.fail_mode, is_review=True)
+        at_risk = {risk.workload for risk in after.find(dict.fromkeys(kinds)) if not risk.is_expected}
+        left = (keys - patched) | at_risk
+        return FixOutcome(is_blocked=bool(left), keeps_cause=True, remaining=left)
+
+    return fixes_among(options, definitions_of(cluster), ask, keys)

@@ -1,0 +1,1 @@
+"""Ask one question twice: `compare`, and the comparison of two versions of kube-scheduler."""

@@ -1,0 +1,1 @@
+"""`drain`: empty nodes or upgrade a node pool."""

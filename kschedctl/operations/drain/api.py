@@ -1,0 +1,195 @@
+"""The Python API of `drain`: whether nodes can be drained safely.
+
+    from kschedctl import Cluster, DrainQuestion, drain
+
+    answer = drain(Cluster.load("prod.json.gz"), DrainQuestion(nodes=["n4"]))
+    print(answer.possible, answer.waves)
+
+The result is a `kschedctl.reports.drain.model.Drain`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import DrainedNodes, RepeatedQuestion, UpgradedPools
+from kschedctl.objects.selectors import Selector
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.shared.answer import SimulatedQuestion, answer
+from kschedctl.operations.shared.inputs.inspectors import inspector
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.drain.build import drain_report
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.scale_down import scale_down_reports
+from kschedctl.reports.drain.upgrade_build import with_upgrade
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.controllers.node_drainer import DrainOptions
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.disruption.drain import drain as drain_nodes
+from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
+from kschedctl.whatif.disruption.scale_down.recorded import with_records
+from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
+from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.simulate import SimulationSpec
+
+
+class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `drain`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        nodes: The nodes to drain, by name or label selector.
+        force: Delete pods that have no controller.
+        timeline: Include the event log in the report.
+        pod_selector: A label selector for the pods to evict. Empty selects all.
+        disable_eviction: Delete pods without checking PodDisruptionBudgets.
+        grace_period: Seconds that each pod takes to terminate. If negative, the pod's own value applies.
+        timeout: Add a caveat if the drain may take longer than this many seconds.
+        skip_wait_for_delete_timeout: If positive, do not wait for pods that are stuck terminating.
+        upgrade: Replace the nodes batch by batch, as a node pool upgrade does. If None, drain them all at once.
+        ignore_daemonsets: If False, a DaemonSet pod blocks the drain.
+        delete_emptydir_data: If False, a pod with an emptyDir volume blocks the drain.
+    """
+
+    nodes: Sequence[str]
+    force: bool = False
+    timeline: bool = False
+    pod_selector: str = ""
+    disable_eviction: bool = False
+    grace_period: int = -1
+    timeout: float | None = None
+    skip_wait_for_delete_timeout: int = 0
+    upgrade: UpgradeSettings | None = None
+    ignore_daemonsets: bool = True
+    delete_emptydir_data: bool = True
+
+
+def drain(
+    cluster: Cluster, question: DrainQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
+) -> Drain:
+    """Simulate a drain: evict pods in waves as PodDisruptionBudgets allow, and schedule their replacements.
+
+    Raises:
+        UsageError: A node was not found.
+        InputError: The manifests are invalid.
+    """
+    return _drain(PreparedSimulation.read(cluster, question, stdin, observer), question, observer)
+
+
+def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Observer = SILENT) -> Drain:
+    cluster = prepared.cluster
+    header = prepared.head
+    options = prepared.scheduling
+    spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
+    drain_options = DrainOptions(
+        question.force,
+        Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
+        question.disable_eviction,
+        None if question.grace_period < 0 else question.grace_period,
+        question.ignore_daemonsets,
+        question.delete_emptydir_data,
+    )
+
+    def run_drain(
+        base_session: Session,
+        options: SchedulingOptions = options,
+        spec: SimulationSpec = spec,
+        *,
+        find_surge: bool = False,
+        explains: bool = True,
+    ) -> tuple[DrainSimulation, int | None]:
+        make_inspector = inspector(cluster, header) if explains else None
+        if question.upgrade is None:
+            drained = drain_nodes(
+                base_session,
+                options,
+                question.nodes,
+                drain_options=drain_options,
+                spec=spec,
+                may_be_under_way=True,
+                make_inspector=make_inspector,
+                observer=observer,
+            )
+            return drained, None
+        return simulate_upgrade(
+            base_session,
+            options,
+            spec,
+            question.nodes,
+            question.upgrade,
+            find_surge=find_surge,
+            drain_options=drain_options,
+            make_inspector=make_inspector,
+            observer=observer,
+        )
+
+    result, smallest_surge = run_drain(cluster.session, find_surge=True)
+    if not result.succeeds:
+        announce_failure(cluster, observer)
+    # This comes first, because a trial of a new node discards the scheduler's cached results.
+    after_removal = find_pending_until_node_removal(result)
+
+    def build_report(repeated: RepeatedQuestion) -> Drain:
+        uses_eviction_api = not question.disable_eviction and any(pod.is_evictable for pod in result.pods)
+        settled_cluster = prepared.settled(result, Effects(drains=uses_eviction_api, changes=True))
+        checked_header = prepared.checked(
+            settled_cluster,
+            DrainedNodes(result, question.timeout, question.skip_wait_for_delete_timeout),
+            repeated,
+            *([UpgradedPools(result)] if isinstance(result, UpgradeSimulation) else []),
+        )
+        report = drain_report(
+            result,
+            checked_header,
+            prepared.change_texts,
+            list(settled_cluster.unevaluated),
+            timeline=question.timeline,
+            after_removal=after_removal,
+        )
+        if isinstance(result, UpgradeSimulation):
+            return with_upgrade(report, result, smallest_surge)
+        is_changed = bool(cluster.changes or spec.changes or spec.manifests or spec.pruned)
+        checks = check_scale_down(cluster.session, options, spec, result.nodes)
+        scale_down = with_records(checks, cluster.session, is_changed=is_changed)
+        reports = scale_down_reports(scale_down)
+        if any(node_report.blockers for node_report in reports):
+            from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes  # slow to import
+
+            reports = with_scale_down_fixes(reports, prepared, cluster.session, spec)
+        return replace(report, scale_down=reports)
+
+    main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
+    simulated = SimulatedQuestion(
+        spec=spec,
+        main=main,
+        result=result,
+        order_trials=[main],
+        run_inspected=lambda session: run_drain(session)[0],
+        ask_again=lambda changed: _drain(changed, question),
+        is_answered_by_main=True,
+        # A surge that works fixes the whole upgrade, and other fixes only one step.
+        wants_fixes=None if result.succeeds else smallest_surge is None,
+    )
+    report = answer(prepared, simulated, build_report)
+    can_ask_again = cluster.options.fixes and cluster.session.scheduler.transport is None
+    if report.verdict != "no" or question.upgrade is not None or not can_ask_again:
+        return report
+    from kschedctl.operations.drain.flags import with_passing_flags  # only a failure needs it
+
+    def ask_with(flags: dict[str, bool]) -> Drain:
+        return _drain(prepared.for_trial_of(()), replace(question, **flags))
+
+    with fix_errors():
+        return with_passing_flags(report, result, question.pod_selector, ask_with)
+    return report

@@ -1,0 +1,172 @@
+"""Explain the pods that have a node but are still Pending. `StartRule` decides whether they will start."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache, partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.findings.checks.waits import waiting_finding
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
+from kschedctl.reports.cause.build import cause_report
+from kschedctl.reports.explain.build import ReportHeader, bound_explanation
+from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
+from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.volumes.multi_attach import are_revisions
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
+from kschedctl.simulation.records import Records
+from kschedctl.simulation.replacement import running_pod
+from kschedctl.simulation.slow_starts import slow_pod_wording
+from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
+from kschedctl.whatif.shortfall_wording import down_node_wording
+from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
+from kschedctl.whatif.stuck_revisions import OLD_REVISION
+from kschedctl.workloads import WorkloadKey
+
+_FIXABLE_RULES: Final = (OLD_REVISION, MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE)
+_MAX_SEARCHES: Final = 5
+
+
+class StartFixes:
+    """Searches for the fixes of the first few pods that do not start, if a simulation can test any."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._searches_left = _MAX_SEARCHES if cluster.options.fixes else 0
+
+    @best_effort
+    def of(self, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
+        """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
+        if reason.rule not in _FIXABLE_RULES or reason.blocker is None or not self._searches_left:
+            return []
+        from kschedctl.operations.shared.fixes.pod_questions import (  # rarely needed
+            fixes_by_replacement,
+            fixes_for_all,
+        )
+        from kschedctl.reports.suggest.build import fix_report
+
+        self._searches_left -= 1
+        if reason.rule != MULTI_ATTACH_RULE:
+            return list(map(fix_report, fixes_by_replacement(self._cluster, workload, reason)))
+        return [fix_report(fix) for fix in fixes_for_all(self._cluster, (), [workload]) if fix.is_complete]
+
+
+def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
+    """Explain pods that are bound to a node but still Pending. The answer is no for those that cannot start."""
+    reports = bound_pod_reports(cluster, pod_records)
+    if not any(report.shortfall for report in reports):
+        return reports
+    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs these
+    from kschedctl.operations.shared.diagnosis import blocked
+
+    settled = blocked.blocked_cluster(cluster)
+    fixes = StartFixes(cluster)
+
+    def diagnosed(report: Explanation, pod_record: PodRecord) -> Explanation:
+        if report.shortfall is None:
+            return report
+        owner = report.shortfall.workload
+        workload = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
+        reason = report.shortfall.blocked_by.reason
+        entry = cause_of_reason(reason, workload).entry(1, pod_record.pod.source)
+        return blocked.with_blocked(replace(report, fixes=fixes.of(workload, reason)), settled, [entry])
+
+    return with_first_advice_tested(list(map(diagnosed, reports, pod_records)), cluster)
+
+
+def with_first_advice_tested(reports: Sequence[Explanation], cluster: Cluster) -> list[Explanation]:
+    """Test the advice of the first few reports on pods that workloads of the cluster lack."""
+    reports = list(reports)
+    indexes = [index for index, report in enumerate(reports) if report.blocked_workloads and report.has_proposals]
+    for index in indexes[:_MAX_SEARCHES]:
+        from kschedctl.operations.shared.fixes.pod_advice_trials import (
+            with_tested_advice,  # few reports have proposals
+        )
+
+        reports[index] = with_tested_advice(reports[index], cluster)
+    return reports
+
+
+def bound_pod_reports(
+    cluster: Cluster, pod_records: Sequence[PodRecord], known: Sequence[Shortfall] = ()
+) -> list[Explanation]:
+    """Return the reports of `explain_bound` without their blocked workloads and fixes.
+
+    The pods that do not start according to the `known` shortfalls are not evaluated again.
+    """
+    if not pod_records:
+        return []
+    records = cluster.records
+    header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+    start_rule = StartRule(cluster.session, records)
+    pod_counts = cache(partial(ready_and_desired, records))
+    failing = (shortfall for shortfall in known if shortfall.reason.code == BlockCode.NOT_STARTED)
+    known_by_pod = {pod.full_name: shortfall for shortfall in failing for pod in shortfall.pods}
+    reports = []
+    for pod_record in pod_records:
+        pod = pod_record.pod.source or running_pod(pod_record.pod, pod_record.pod.node_name)
+        shortfall = known_by_pod.get(pod.full_name) or bound_pod_shortfall(records, start_rule, pod)
+        request = PodEvaluationRequest(cluster, pod_record, cluster.place)
+        summary = request.pod_summary(priority=pod_record.priority, running_on=pod.spec.node_name)
+        state = _not_started(pod, shortfall, start_rule, records)
+        if shortfall is None and (slow := slow_pod_wording(records, pod)):
+            caveat = caveat_of(waiting_finding(records.store.workload_of(pod), slow), cluster.allowed_caveats)
+            doubting = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, caveat))
+            report = bound_explanation(replace(state, starting=False, wording=slow), doubting, summary)
+        else:
+            report = bound_explanation(state, header, summary)
+        if (record := records.start_failure(pod)) is not None:
+            report = replace(report, records=[record_report(record)])
+        if shortfall is not None:
+            report = replace(report, shortfall=shortfall_report(shortfall, 1, *pod_counts(shortfall.workload)))
+        if shortfall is not None and shortfall.reason.rule == OLD_REVISION:
+            from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+
+            report = replace(report, cause=cause_report(cause_of_reason(shortfall.reason, shortfall.workload)))
+        reports.append(report)
+    return reports
+
+
+def _not_started(pod: Pod, shortfall: Shortfall | None, start_rule: StartRule, records: Records) -> NotStarted:
+    node = records.store.find(Node, pod.spec.node_name)
+    is_node_down = node is not None and node.is_down
+    conflict = start_rule.attach_conflict(pod)
+    # Without a clock, a pod that seems new may only be the newest object in the input.
+    has_age = records.time.is_known and records.age(pod.status.start_time, pod.metadata.creation_timestamp) is not None
+    wording = shortfall.reason.wording if shortfall else None
+    return NotStarted(
+        node=pod.spec.node_name,
+        node_found=node is not None,
+        node_ready=not is_node_down,
+        node_cordoned=node is not None and node.spec.unschedulable,
+        containers=_waiting_containers(pod),
+        pvc=conflict.claim if conflict else None,
+        pvc_user=conflict.holder.full_name if conflict else None,
+        pvc_node=conflict.holder_node if conflict else None,
+        replaces_pvc_user=conflict is not None and are_revisions(conflict.pod, conflict.holder),
+        unbound_pvc=start_rule.unbound_claim(pod) or None,
+        starting=has_age and shortfall is None,
+        wording=down_node_wording(records, pod, node) if node and is_node_down else wording,
+    )
+
+
+def _waiting_containers(pod: Pod) -> list[WaitingContainer]:
+    waiting = []
+    for is_init, statuses in ((True, pod.status.init_container_statuses), (False, pod.status.container_statuses)):
+        waiting += [
+            WaitingContainer(name=status.name, reason=status.waiting_reason, init=is_init)
+            for status in statuses
+            if status.waiting_reason
+        ]
+    # PodInitializing only says that a container waits for an earlier one.
+    return [container for container in waiting if container.reason != "PodInitializing"] or waiting[:1]

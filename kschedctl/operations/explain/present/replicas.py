@@ -1,0 +1,202 @@
+"""Add to the report on a manifest's first pod how many of its replicas fit.
+
+Scripts rely on the exit code for the first pod. So replicas that do not fit are an unknown, not a blocker.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Collection
+from functools import cache
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.errors import EndlessError, UnsupportedError
+from kschedctl.findings.checks.decisions import bound_without_requests
+from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
+from kschedctl.findings.checks.volumes import NEW_PVC_SHARED
+from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
+from kschedctl.reports.blocked_by import workload_of_pod
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.present import replica_fit_text
+from kschedctl.reports.explain.present_model import ReplicaFit
+from kschedctl.reports.model import BlockedCause, Caveat
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
+from kschedctl.simulation.attachments import blocked_by_volumes, waiting_for_volumes
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
+from kschedctl.simulation.scheduler.loop import DecisionInspector
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.pod_distribution import bound_pods
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
+from kschedctl.workloads.limits import TooManyPodsError
+from kschedctl.workloads.workload import user_facing_key
+
+_CANNOT_SIMULATE: Final = (EndlessError, TooManyPodsError, UnsupportedError)
+
+
+def with_replica_fit(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
+    """Schedule all pods of the workload whose first pod fits."""
+    cluster = request.loaded_cluster
+    key = workload_of_pod(report.pod)
+    try:
+        result = _simulation_for(request, key)
+    except _CANNOT_SIMULATE as error:
+        return _with_unsimulated_replicas(report, request, error.message)
+    replicas = _count_replicas(result, key)
+    if replicas.wanted < 2:  # such as a suspended Job
+        return report
+    # What holds for all replicas replaces the same note on the first one.
+    notes = _request_notes(request, result, key)
+    kept = [caveat for caveat in report.cluster.caveats if all(caveat.code != note.code for note in notes)]
+    summary = with_caveats(replace(report.cluster, caveats=kept), *notes)
+    if replicas.new_nodes:
+        scale_up = NodeAutoscaling(result.session, ScaleUpOutcome.from_simulation(result), counted=True)
+        summary = cluster.checked(summary, scale_up)
+    if replicas.fitting == replicas.wanted and not replicas.preempted:
+        doubts = [caveat for caveat in _attachment_caveats(request, result, key) if not caveat.blocks]
+        return replace(report, replicas=replicas, cluster=with_caveats(summary, *doubts))
+    cause = _cause(request, result, key) if replicas.fitting < replicas.wanted else None
+    replicas = replace(replicas, cause=cause, finding=REPLICAS_DO_NOT_FIT.id)
+    finding = REPLICAS_DO_NOT_FIT.finding(
+        replica_fit_text(key.full_name, replicas),
+        [key],
+        place=request.source_location,
+        evidence=cause.evidence if cause else (),
+    )
+    summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
+    report = replace(report, replicas=replicas, cluster=summary)
+    return _with_fixes_for_all(report, request) if cause is not None and with_fixes else report
+
+
+def with_all_blocked_nodes(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
+    """Count the pending pods of a DaemonSet. Each has its own node, so the evaluated pod cannot stand for all."""
+    key = workload_of_pod(report.pod)
+    try:
+        result = _simulation_for(request, key)
+    except _CANNOT_SIMULATE as error:
+        return _with_unsimulated_replicas(report, request, error.message)
+    pending_count = pod_count(pod for pod in result.unscheduled if pod.workload == key)
+    if pending_count < 2:
+        return report
+    entries = [replace(entry, pods=pending_count) for entry in report.blocked_workloads[:1]]
+    report = replace(report, blocked_workloads=[*entries, *report.blocked_workloads[1:]])
+    return _with_fixes_for_all(report, request) if with_fixes and not report.fixes else report
+
+
+def _with_unsimulated_replicas(report: Explanation, request: PodEvaluationRequest, reason: str) -> Explanation:
+    key = workload_of_pod(report.pod)
+    message = f"the other replicas of {key.full_name} cannot be simulated: {reason}"
+    caveat = caveat_of(REPLICAS_DO_NOT_FIT.finding(message, [key]), request.loaded_cluster.allowed_caveats)
+    return replace(report, cluster=with_caveats(report.cluster, caveat))
+
+
+def _with_fixes_for_all(report: Explanation, request: PodEvaluationRequest) -> Explanation:
+    from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # only the search for fixes needs these
+    from kschedctl.reports.suggest.build import fix_report
+
+    with fix_errors():
+        return replace(report, fixes=[fix_report(fix) for fix in fixes_for_all(request.loaded_cluster, [request])])
+    return report
+
+
+def _simulation_for(request: PodEvaluationRequest, key: WorkloadKey) -> SimulationResult:
+    """Simulate a workload alone, unless it fits even beside the others of its release, which takes one run for all."""
+    keys = {user_facing_key(obj) for obj in request.release.pods_and_workloads}
+    shared = request.cluster.input.cached(_release_simulations)
+    if not shared:
+        shared.append(_simulate(request, keys))
+    together = shared[0]
+    has_contention = (
+        key in together.affected_workloads
+        or together.evictions
+        or together.api_state.scale_up.nodes
+        or waiting_for_volumes(together.session, together.tasks)
+    )
+    return _simulate(request, [key]) if has_contention and len(keys) > 1 else together
+
+
+def _release_simulations(_: ClusterInput) -> list[SimulationResult]:
+    return []
+
+
+def _simulate(request: PodEvaluationRequest, keys: Collection[WorkloadKey]) -> SimulationResult:
+    cluster = request.loaded_cluster
+    release = request.release
+    manifests = [
+        obj for obj in release.objects if not isinstance(obj, (Pod, *WORKLOAD_TYPES)) or user_facing_key(obj) in keys
+    ]
+    spec = SimulationSpec(
+        manifests, cluster.rollout, count_excess_pods=True, pending_of=frozenset(keys), release=release
+    )
+    options = replace(cluster.options, every_failure=False, score_single=False, reuse=True, timings=None)
+    return simulate(cluster.session, options, spec, inspector=_lazy_inspector)
+
+
+def _lazy_inspector(_: Session) -> DecisionInspector:
+    """Return a callback that imports the diagnosis only once a pod fails."""
+
+    @cache
+    def inspector() -> DecisionInspector:
+        gc.collect(0)  # the CLI defers collection, and the diagnosis can reuse what applying the manifests left
+        from kschedctl.reports.simulate.pending_inspection import Inspector
+
+        return Inspector(keep_node_results=False).inspect
+
+    def inspect(decision: Decision) -> object:
+        return inspector()(decision)
+
+    return inspect
+
+
+def _count_replicas(result: SimulationResult, key: WorkloadKey) -> ReplicaFit:
+    fitting = len(bound_pods(result.api_state, key))
+    wanted = fitting + pod_count(pod for pod in result.unscheduled if pod.workload == key)
+    fitting -= sum(pod.workload == key for pod in blocked_by_volumes(result.session, result.tasks))
+    workload = result.api_state.ownership.workload(key)
+    for rollout in result.stuck_rollouts:
+        if rollout.workload == key and workload is not None:  # its old pods have nodes too
+            wanted = replica_count(workload) or wanted
+            fitting = min(rollout.updated, wanted - 1)
+    new_nodes = len(result.api_state.scale_up.nodes)
+    return ReplicaFit(wanted=wanted, fitting=fitting, preempted=len(result.evictions), new_nodes=new_nodes)
+
+
+def _request_notes(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> list[Caveat]:
+    records = [pod.record for pod in result.tasks if pod.workload == key and pod.record is not None]
+    findings = bound_without_requests(result.session, records)
+    return [caveat_of(finding, request.cluster.allowed_caveats) for finding in findings]
+
+
+def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> list[Caveat]:
+    """Return the findings on replicas that share a ReadWriteOnce volume, which a single pod cannot show."""
+    users = ClaimUsers(result.session.cluster)
+    own_pods = (pod.record for pod in result.tasks if pod.workload == key and pod.record and pod.placed)
+    if not (waiting_for_volumes(result.session, result.tasks) or any(map(users.shared_claim, own_pods))):
+        return []
+    cluster = request.loaded_cluster
+    caveats = cluster.caveats(SettledCluster(cluster.input, result))
+    return [caveat for caveat in caveats if caveat.code in (MULTI_ATTACH_RULE, NEW_PVC_SHARED.id)]
+
+
+def _cause(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> BlockedCause:
+    from kschedctl.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
+    from kschedctl.operations.shared.diagnosis.blocked import blocked_by_finding, blocked_cluster, blocked_in
+    from kschedctl.operations.shared.inputs.inspectors import add_causes
+    from kschedctl.reports.cause.build import blocked_report
+
+    cluster = request.loaded_cluster
+    add_causes(result, cluster)
+    own_entry = next((entry for entry in blocked_in(result) if entry.workload == key), None)
+    if own_entry is None:  # all pods have nodes, so a volume keeps some from starting
+        own_entry = blocked_by_finding(_attachment_caveats(request, result, key)[0], key)
+    entries = blocked_workloads([own_entry], blocked_cluster(cluster, result, request.release))
+    return blocked_report(entries[0]).cause

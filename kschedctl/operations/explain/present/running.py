@@ -1,0 +1,156 @@
+"""Add to a report where the pods of its workload run now, and why they are uneven."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.quota import missing_required_resources
+from kschedctl.causes.base import named
+from kschedctl.findings.subjects import ClusterInput
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.well_known import ZONE
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain.present.own_state import with_job_state
+from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
+from kschedctl.reports.blocked_by import workload_of_pod
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.pod_states import BATCH_KINDS
+from kschedctl.reports.explain.present_model import RunningPods
+from kschedctl.reports.summaries import with_caveats
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
+from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.missing_pods import unready_among
+from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
+from kschedctl.whatif.shortfalls import desired_count
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.readiness import revision_of
+from kschedctl.workloads.stateful_set import creates_in_order
+
+_HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
+"""What can stop a pod merely because it is one too many."""
+
+
+def with_running_pods(report: Explanation, request: PodEvaluationRequest, *, with_fixes: bool) -> Explanation:
+    """Complete the report on a running pod, or on one more pod of a workload of the cluster."""
+    cluster = request.loaded_cluster
+    if request.workload is not None and request.workload.kind == "Job":
+        report = with_job_state(report, cluster)
+    if Pod in cluster.absent:
+        return report
+    key = workload_of_pod(report.pod)
+    known = cluster.input.cached(_analyzed_workloads)  # a selector can name hundreds of pods of one workload
+    if (key, with_fixes) not in known:
+        known[key, with_fixes] = _with_unevenness(running_pods(cluster.records.store, key), cluster, key, with_fixes)
+    running = known[key, with_fixes]
+    if report.verdict == "no" and request.workload is not None:
+        running = replace(running, lacks_only_headroom=_lacks_only_headroom(report, running, cluster, key))
+    if request.workload is not None and running.desired:
+        report = replace(
+            report, surprises=[f"{running.ready}/{running.desired} pods are ready now", *report.surprises]
+        )
+    if running.uneven is None:
+        return replace(report, running=running)
+    from kschedctl.operations.explain.present.uneven import uneven_caveat  # most workloads are even
+
+    caveat = uneven_caveat(cluster, key, sum(running.nodes.values()), running.uneven)
+    return replace(report, running=running, cluster=with_caveats(report.cluster, caveat))
+
+
+def _analyzed_workloads(_: ClusterInput) -> dict[tuple[WorkloadKey, bool], RunningPods]:
+    return {}
+
+
+def running_pods(store: Store, key: WorkloadKey) -> RunningPods:
+    """Count the pods of a workload by state, node and zone."""
+    all_pods = store.descendant_pods(key)
+    terminating = [pod.name for pod in all_pods if pod.is_terminating]
+    pods = [pod for pod in all_pods if pod.spec.node_name and not pod.is_terminating]
+    unready = [pod.name for pod in unready_among(store, pods)]
+    node_names = [pod.spec.node_name for pod in pods]
+    nodes = filter(None, (store.find(Node, name) for name in set(node_names)))
+    zones = {node.name: node.metadata.labels[ZONE] for node in nodes if ZONE in node.metadata.labels}
+    workload = store.ownership.workload(key)
+    is_ordered = isinstance(workload, StatefulSet) and creates_in_order(workload)
+    desired = _desired_pods(store, key)
+    return RunningPods(
+        workload=named(key),
+        ready=len(pods) - len(unready),
+        desired=desired,
+        held_back=max(0, (desired or 0) - len(all_pods)) if is_ordered and unready else 0,
+        nodes=_counted(node_names),
+        zones=_counted([zones[name] for name in node_names if name in zones]),
+        unready=unready,
+        terminating=terminating,
+    )
+
+
+def _counted(places: Sequence[str]) -> dict[str, int]:
+    return dict(Counter(sorted(places)).most_common())
+
+
+def _desired_pods(store: Store, key: WorkloadKey) -> int | None:
+    workload = store.ownership.workload(key)
+    if workload is None or key.kind in BATCH_KINDS:
+        return None
+    count = desired_count(workload)
+    return None if key.kind == "DaemonSet" and not count else count  # it may have no status
+
+
+def _with_unevenness(running: RunningPods, cluster: Cluster, key: WorkloadKey, with_fixes: bool) -> RunningPods:
+    """Add how the pods are uneven. While some are missing or a rollout is under way, the placement is not final."""
+    if running.ready < (running.desired or 0) or key.kind in BATCH_KINDS:
+        return running
+    store = cluster.records.store
+    pods = bound_pods(store, key)
+    if len(set(map(revision_of, pods))) != 1 or not is_recreated(pods[0]):
+        return running
+    if not store.nodes or (distribution := uneven_distribution(store, pods)) is None:
+        return running
+    from kschedctl.operations.explain.present.uneven import explain_unevenness  # most workloads are even
+
+    return replace(running, uneven=explain_unevenness(cluster, key, distribution, with_fixes=with_fixes))
+
+
+def _lacks_only_headroom(report: Explanation, running: RunningPods, cluster: Cluster, key: WorkloadKey) -> bool:
+    """Return whether a workload is healthy although one more pod fails. It is not if a replacement would fail too."""
+    if not running.ready or running.unready or running.ready < (running.desired or 0) or key.kind == "DaemonSet":
+        return False
+    blockers = {finding.code for finding in report.findings if finding.blocks}
+    if not blockers <= _HEADROOM_BLOCKERS:
+        return False
+    if BlockCode.QUOTA in blockers and not _quotas_admit_replacement(
+        cluster, bound_pods(cluster.records.store, key)[0]
+    ):
+        return False
+    pods = [pod for pod in cluster.records.store.descendant_pods(key) if not pod.is_terminating]
+    record = cluster.session.find(key.namespace, pods[0].name)
+    if record is None or len(pods) > running.ready or cluster.transport is not None:
+        return False
+    with evaluate_pod(cluster.session, record) as decision:
+        return isinstance(decision, Decision) and decision.outcome is Outcome.SCHEDULED
+
+
+def _quotas_admit_replacement(cluster: Cluster, pod: Pod) -> bool:
+    """Return whether a running pod meets the quotas of its namespace, which may be newer than it is."""
+    for quota in cluster.records.store.all(ResourceQuota):
+        if quota.namespace != pod.namespace:
+            continue
+        used = cluster.session.quotas.used(quota)
+        is_overdrawn = any(
+            name in used and used[name] > parse_quantity(hard) for name, hard in quota.spec.hard.items()
+        )
+        if is_overdrawn or any(missing_required_resources(quota, pod.spec)):
+            return False
+    return True

@@ -1,0 +1,1 @@
+"""`gate`: check a release against the expectations of scenarios."""

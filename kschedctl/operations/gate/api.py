@@ -1,0 +1,227 @@
+"""The Python API of `gate`: run scenario files and check their expectations.
+
+    from kschedctl import Cluster, gate
+
+    answer = gate(["scenarios.yaml"], lambda paths: Cluster.load(*(paths or ["prod.json.gz"])))
+    assert answer.passed
+
+The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import cache, cached_property, partial
+from io import BytesIO
+from os.path import abspath
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.errors import KschedError, UsageError, printable_path
+from kschedctl.findings.registry import check_caveat_id
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs, run_scenario
+from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.simulate.api import (
+    SimulationQuestion,
+)
+from kschedctl.parallel import IN_PROCESS, Workers
+from kschedctl.reports.gate.build import scenario_error_result
+from kschedctl.reports.gate.model import Gate
+from kschedctl.reports.summaries import scheduler_summary
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.modes import FailMode, RolloutMode
+from kschedctl.sources.content import STDIN
+from kschedctl.sources.paths import rereadable
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, default_scenario, load_scenarios
+
+ClusterLoader = Callable[[tuple[str, ...]], Cluster]
+"""Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
+
+
+_DEFAULT_OPTIONS = SchedulingOptions()
+_NO_CHANGES = SimulationOptions()
+
+
+def gate(
+    files: Sequence[str],
+    load: ClusterLoader,
+    options: SchedulingOptions = _DEFAULT_OPTIONS,
+    *,
+    manifests: Sequence[str] = (),
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+    workers: Workers = IN_PROCESS,
+    ignore_pending: bool = False,
+    shared: SimulationOptions = _NO_CHANGES,
+    base: Sequence[str] = (),
+    fail_mode: FailMode | None = None,
+    rollout: RolloutMode | None = None,
+) -> Gate:
+    """Run scenarios and check their expectations. An error in one scenario does not stop the others.
+
+    Args:
+        files: The scenario files. Without any, the release must complete without preemption or unknown fields.
+        load: Loads a cluster with its scheduler.
+        options: The scheduler options to show in the report. Each cluster runs with its own.
+        manifests: Manifests for scenarios that name none.
+        stdin: The stream to read for the path `-`. Every scenario that uses it gets the full content.
+        observer: Receives progress updates.
+        workers: The processes that simulate failures for `survives`.
+        ignore_pending: Keep pods that were already pending out of the verdict.
+        shared: Changes to apply after each scenario's own, and the namespace for scenarios that name none.
+        base: The base revision of `manifests`. Objects that only it has are deleted, and a failure that it has too
+            counts only if it gets worse.
+        fail_mode: Overrides each scenario's `failMode`.
+        rollout: Overrides each scenario's `rollout`.
+
+    Raises:
+        UsageError: There is nothing to check, or `base` has no `manifests`.
+        InputError: A scenario file is invalid. No scenario is run.
+        InputErrors: There are several such problems.
+    """
+    clusters_by_paths: dict[tuple[str, ...], Cluster] = {}
+
+    @cache
+    def get_cluster(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
+        if paths not in clusters_by_paths:
+            clusters_by_paths[paths] = load(paths)
+        return with_scenario_autoscaling(clusters_by_paths[paths], autoscaling)
+
+    _check_arguments(files, manifests, base, shared)
+    scenarios = load_scenarios(files, stdin) if files else [_default_scenario(shared, ignore_pending=ignore_pending)]
+    stdin_stream = _BufferedStream(None if STDIN in files else stdin)
+    pipes = _BufferedPipes()
+    unused_paths = _unused_paths(manifests, scenarios)
+
+    def run(scenario: Scenario, fix: Sequence[Change] | None = None) -> ScenarioRun:
+        """Run a scenario. With a `fix`, only its verdict matters."""
+        try:
+            namespace = scenario.namespace or shared.namespace
+            effective = replace(
+                _with_modes(scenario, fail_mode, rollout, namespace),
+                manifests=pipes.rereadable(scenario.manifests or manifests),
+                base=pipes.rereadable(scenario.base or (() if scenario.manifests else base)),
+                namespace=namespace,
+                ignore_pending=ignore_pending or scenario.ignore_pending,
+            )
+            question = SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective))
+            cluster = get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario))
+            if fix is not None:
+                question = replace(question, changes=[*question.changes, *fix], change_texts=None)
+                cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
+            progress = observer if fix is None else SILENT
+            return run_scenario(effective, question, cluster, stdin_stream.reopen, progress, workers, unused_paths)
+        except KschedError as error:
+            return ScenarioRun(scenario_error_result(scenario, error))
+
+    runs = []
+    for done_count, scenario in enumerate(scenarios):
+        observer.progress("scenarios", done_count, len(scenarios))
+        runs.append(run(scenario))
+    # The report shows the scheduler of the first scenario.
+    scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
+    summary = scheduler_summary(scheduler, options, None)
+    report = report_of_runs(summary, runs)
+    if not (report.has_proposals or any(scenario_run.fixes for scenario_run in runs)):
+        return report
+    from kschedctl.operations.gate.fixes import report_with_fixes  # most passes have no advice
+
+    with fix_errors():
+        return report_with_fixes(report, runs, [partial(run, scenario) for scenario in scenarios], observer)
+    return report
+
+
+def _check_arguments(
+    files: Sequence[str], manifests: Sequence[str], base: Sequence[str], shared: SimulationOptions
+) -> None:
+    if not (files or manifests or shared.changes):
+        raise UsageError("nothing to check", hint="Pass manifests with -f or -k, or a scenario file.")
+    if base and not manifests:
+        raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
+
+
+def _with_modes(
+    scenario: Scenario, fail_mode: FailMode | None, rollout: RolloutMode | None, namespace: str | None
+) -> Scenario:
+    """Apply the caller's settings to a scenario's own changes and expectations."""
+    context = scenario.context
+    expectations = scenario.expectations
+    context = replace(context, rollout=RolloutMode(rollout or context.rollout), namespace=namespace)
+    if fail_mode is not None:
+        fail_mode = FailMode(fail_mode)
+        context = replace(context, fail_mode=fail_mode, is_fail_mode_assumed=False)
+        expectations = replace(expectations, fail_mode=fail_mode, is_fail_mode_assumed=False)
+    return replace(scenario, context=context, expectations=expectations)
+
+
+def _default_scenario(shared: SimulationOptions, *, ignore_pending: bool) -> Scenario:
+    """Return the scenario without files. A release does not complete while one of its own pods stays pending."""
+    scenario = default_scenario(has_changes=bool(shared.changes))
+    expectations = replace(scenario.expectations, counts_own_pending=not (ignore_pending or shared.changes))
+    return replace(scenario, expectations=expectations)
+
+
+def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:
+    """Return the manifests that every scenario overrides with its own."""
+    used_paths = {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
+    return [printable_path(path) for path in paths if abspath(path) not in used_paths]
+
+
+def allowed_by(scenario: Scenario) -> list[str]:
+    """Return the ids in a scenario's `allowCaveats`.
+
+    Raises:
+        UsageError: An id is unknown.
+    """
+    for index, caveat_id in enumerate(scenario.allow_caveats):
+        check_caveat_id(caveat_id, scenario.locate_field("allowCaveats", index))
+    return list(scenario.allow_caveats)
+
+
+def question_of(scenario: Scenario) -> SimulationQuestion:
+    """Return what a scenario simulates."""
+    return SimulationQuestion.of(scenario, changes=scenario.parsed_changes(), change_texts=scenario.change_texts())
+
+
+def with_scenario_autoscaling(cluster: Cluster, autoscaling_overrides: ScenarioAutoscaling) -> Cluster:
+    """Apply a scenario's autoscaler settings, which override the command's."""
+    enabled = cluster.autoscales if autoscaling_overrides.enabled is None else autoscaling_overrides.enabled
+    return cluster.with_autoscaling(
+        enabled, instance_types=autoscaling_overrides.instance_types, node_groups=autoscaling_overrides.node_groups
+    )
+
+
+class _BufferedPipes:
+    """Buffers pipes, as from `-f <(helm template .)`, since each scenario and each test of a fix reads them again."""
+
+    def __init__(self) -> None:
+        self._buffered: dict[str, str] = {}
+
+    def rereadable(self, paths: Sequence[str]) -> tuple[str, ...]:
+        """Return the paths, with the content of each pipe attached."""
+        for path in paths:
+            if path != STDIN and path not in self._buffered and (buffered := rereadable(path, None)) is not path:
+                self._buffered[path] = buffered
+        return tuple(self._buffered.get(path, path) for path in paths)
+
+
+class _BufferedStream:
+    """Buffers a stream, if there is one, so that several scenarios can read it."""
+
+    def __init__(self, stdin_stream: BinaryIO | None) -> None:
+        self._stream = stdin_stream
+
+    def reopen(self) -> BinaryIO | None:
+        """Return a new stream with the full content."""
+        return None if self._stream is None else BytesIO(self._buffered_bytes)
+
+    @cached_property
+    def _buffered_bytes(self) -> bytes:
+        assert self._stream is not None
+        return self._stream.read()

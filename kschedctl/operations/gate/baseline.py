@@ -1,0 +1,353 @@
+"""Compare a scenario with its baseline: the base revision if there is one, and otherwise the cluster as it is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import KschedError, UsageError
+from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
+from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
+from kschedctl.findings.finding import Finding, unknown_if
+from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
+from kschedctl.findings.wording import titles_of
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.observer import Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate.scenario_orders import repeat_scenario
+from kschedctl.operations.simulate.api import (
+    SimulationQuestion,
+    scheduling_options,
+    simulate_without_report,
+    simulation_spec,
+)
+from kschedctl.parallel import Workers
+from kschedctl.reports.model import Caveat
+from kschedctl.whatif.base_revision import change_alone, new_template_keys, unchanged_keys
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import cluster_changes
+from kschedctl.whatif.scenarios.baseline import compare
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
+from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.registry import expectation_types
+from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
+from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.shortfalls import find_shortfalls
+from kschedctl.whatif.simulate import SimulationResult, applicable_changes
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.release import is_hook
+from kschedctl.workloads.workload import user_facing_key
+
+_DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
+"""The rules that mean the same for a cluster without manifests."""
+_CLUSTER_RULES: Final = (*_DISRUPTION_RULES, "max-pending", "no-preemption", "headroom")
+"""The rules whose failure a cluster can show by itself."""
+_LASTING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
+"""The workloads that a snapshot has once they are applied. Jobs expire, and custom resources are not read."""
+_HELM_FAILURES: Final = ("object-exists", "apply-rejected", "helm-wait-times-out")
+"""The unknowns with which every upgrade of a Helm release may fail, whatever it changes."""
+_CAUSED_BY_DRIFT: Final = ("apply-conflict",)
+"""The blockers that arose after the base revision was deployed. The next apply fails, whatever it changes."""
+
+
+@contextmanager
+def optional_check(observer: Observer, name: str) -> Iterator[None]:
+    """Warn if a check that the verdict does not need cannot run."""
+    try:
+        yield
+    except KschedError as error:
+        observer.warning(f"skipped {name}: {error.message}")
+
+
+class Baseline(Struct, frozen=True, dict=True):
+    """A scenario without the change. A base revision gets the scenario's changes too, since they are not its own."""
+
+    cluster: Cluster
+    question: SimulationQuestion
+    expectations: Expectations
+    release: ManifestSet
+    base: ManifestSet | None
+    observer: Observer
+    workers: Workers
+
+    def inputs(self, manifests: ManifestSet) -> ScenarioInputs:
+        """Return what it takes to simulate the scenario with these manifests."""
+        options = scheduling_options(self.cluster, self.question)
+        spec = simulation_spec(self.question, manifests)
+        return ScenarioInputs(self.cluster.session, options, spec)
+
+    def check(self, result: SimulationResult) -> tuple[list[ExpectationResult], Impact | None]:
+        """Check the expectations after the change, and return what it does. With a base, only its own faults fail."""
+        impact = None if self._context is None else Impact(self._context.result, result)
+        is_excusable = impact is not None and self.base is not None
+        results = check_expectations(
+            self.expectations,
+            result,
+            self.release,
+            self.inputs(self.release),
+            self.observer,
+            self.workers,
+            max_findings=None if is_excusable else MAX_FINDINGS,  # the omitted ones might be the new ones
+        )
+        return self._compared(results, impact), impact
+
+    def _compared(self, results: Sequence[ExpectationResult], impact: Impact | None) -> list[ExpectationResult]:
+        return [
+            compare(
+                result,
+                next((other for other in self._results(result.rule) if other.field == result.field), None),
+                is_base_revision=self.base is not None,
+                may_need_more=impact.may_need_more,
+                required=impact.retried | self._required_keys if result.rule == "schedulable" else (),
+            )
+            if impact is not None and result.findings and (self.base is not None or result.rule in _DISRUPTION_RULES)
+            else result
+            for result in results
+        ]
+
+    def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
+        """Return the blockers and unknowns that the base revision has too, unless an unknown is about the change."""
+        caveats = [caveat for caveat in caveats if caveat.may_change_answer and not caveat.accepted]
+        if self.base is None or self._context is None or not caveats:
+            return []
+        cluster_input = self.cluster.input
+        result = self._context.result
+        outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
+        scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes)
+        premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
+        base_caveats = [*premises, *self._caveats_of_base]
+        identities = set(map(_identity, base_caveats))
+        base_claims = _claims(*base_caveats)
+        unchanged = unchanged_keys(self.base, self.release)
+        changed = self.changed_keys
+
+        def is_in_base(caveat: Caveat) -> bool:
+            # A message may list lines or other objects, which the change moves or removes.
+            is_same = _claims(caveat) <= base_claims and changed.isdisjoint(_keys(caveat))
+            is_same &= bool(_keys(caveat)) or not caveat.blocks
+            return is_same or _identity(caveat) in identities or (caveat.code == "order-dependent" and not changed)
+
+        def is_about_change(caveat: Caveat) -> bool:
+            claims = {claim for claim in _claims(caveat) if claim[-1] not in unchanged}
+            if not claims or not changed.isdisjoint(_keys(caveat)):
+                return bool(claims)
+            own_caveats = self._caveats_of_change
+            return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
+
+        def is_excused(caveat: Caveat) -> bool:
+            if caveat.blocks and caveat.stage == "apply" and not changed.isdisjoint(_keys(caveat)):
+                return False  # the change itself is refused
+            if caveat.code in _CAUSED_BY_DRIFT and not self._scope.is_helm:
+                return False  # kubectl applies all manifests at once, and Helm only those of one release
+            is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
+            if caveat.is_open and caveat.code in ("config-missing", "service-account-missing"):
+                is_refusal = _keys(caveat) <= unchanged  # the chart has it, but in the wrong phase
+            if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._required_keys & _keys(caveat)):
+                return False
+            # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
+            is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
+            return is_in_base(caveat) and (is_failure or not is_about_change(caveat))
+
+        return list(filter(is_excused, caveats))
+
+    def stops_change(self, caveat: Caveat) -> bool:
+        """Return whether an object that cannot be applied keeps out changed ones. Helm fails a release as a whole."""
+        is_cluster_wide = not all(obj.namespace for obj in caveat.objects) or not caveat.objects
+        return self._scope.is_helm and (is_cluster_wide or any(map(self._scope.includes, _keys(caveat))))
+
+    def undeployed_findings(
+        self, results: Sequence[ExpectationResult], excused: Sequence[Caveat]
+    ) -> Iterator[Finding]:
+        """Report the excused failures that start only when the base revision is applied to this cluster.
+
+        The input does not show why it is not deployed. The snapshot may be old, or this change may resume a sync.
+        """
+        failing = _failing(results, excused)
+        rules = dict.fromkeys(result.rule for result in results if result.excused and result.rule in _CLUSTER_RULES)
+        live = replace(self, base=ManifestSet())
+        if not (failing or rules) or self._context is None or live._context is None:
+            return
+        drift = Impact(live._context.result, self._context.result)
+        # One that the cluster lacks has no pods to lose, and released pipelines rely on its being excused.
+        live_keys = {change.workload for change in drift.workloads if change.before}
+        undeployed = sorted(self._not_failing_yet(drift) & failing)
+        for is_live, keys in group_pairs((key in live_keys, key) for key in undeployed).items():
+            text = f"the failing base revision of {titles_of(keys)} is not deployed"
+            yield BASE_NOT_DEPLOYED.finding(
+                text, keys, place=self.release.locate_field(keys[0]), weight=unknown_if(is_live)
+            )
+        for rule in rules if drift.workloads or drift.other_objects else ():
+            if not all(result.passed for result in live._compared(self._results(rule), drift)):
+                yield BASE_NOT_DEPLOYED.finding(f"{rule} fails in the base revision, which is not deployed")
+
+    def _not_failing_yet(self, drift: Impact) -> set[WorkloadKey]:
+        """Return the workloads that applying the base would change, unless they already lack as much as they would."""
+        assert self.base is not None
+        if not drift.workloads:
+            return set()
+        short = {pod.workload for pod in drift.before.tasks if not pod.placed}
+        short.update(shortfall.workload for shortfall in find_shortfalls(self.cluster.records, self.cluster.session))
+        changes = (change for change in drift.workloads if change.before or change.workload.kind in _LASTING_KINDS)
+        keys = {change.workload for change in changes if change.grows or change.workload not in short}
+        # A deployed base leaves no trace of these: hooks are deleted, and refused manifests are never stored.
+        hooks = map(user_facing_key, filter(is_hook, self.base.objects))
+        refusals = (caveat for caveat in self._caveats_of_base if caveat.blocks and caveat.stage == "apply")
+        return keys.difference(hooks, *map(_keys, refusals))
+
+    def helm_findings(
+        self, results: Sequence[ExpectationResult], caveats: Sequence[Caveat], excused: Sequence[Caveat]
+    ) -> Iterator[Finding]:
+        """Report how the failure of the base revision may decide the next upgrade of its Helm release."""
+        if self.base is None or self._context is None or not self._scope.is_helm:
+            return
+        passes = all(result.passed for result in results) and all(
+            caveat in excused for caveat in caveats if caveat.blocks
+        )
+        if passes:
+            yield from self._doubts_about_upgrade(_failing(results, excused), caveats)
+        yield from self._doubts_about_pruning(caveats, passes=passes)
+
+    def _doubts_about_upgrade(self, failing: set[WorkloadKey | None], caveats: Sequence[Caveat]) -> Iterator[Finding]:
+        """Report why Helm may fail a change that passes. `failing` are the workloads that were excused."""
+        if stuck := sorted(self._scope.awaited & failing):
+            text = f"helm --wait would time out, because {titles_of(stuck)} in the same release already lacks pods"
+            step = "If you deploy with --wait, repair that workload in this change"
+            yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
+        hooks = sorted(self._scope.upgrade_hooks)
+        if hooks and self._base_fails() and not replace(self, release=as_upgrade(self.release))._passes(caveats):
+            text = "if the install of the base revision has failed, Helm runs the upgrade hooks, and that may fail too"
+            step = "Check with helm history whether the install has failed. If so, uninstall that release first"
+            yield HISTORY_UNKNOWN.finding(text, hooks, next_step=step)
+        if (dropped := self._scope.dropped) and self._base_fails():
+            names = titles_of(dropped)
+            text = f"pods need {names}, which Helm deletes if the last successful revision of this release had it"
+            yield HISTORY_UNKNOWN.finding(text, dropped)
+
+    def _doubts_about_pruning(self, caveats: Sequence[Caveat], *, passes: bool) -> Iterator[Finding]:
+        """Try the history that could reverse the verdict. Helm prunes what the last successful revision had."""
+        doubtful = self._scope.pruned if passes else self._scope.leftovers
+        if doubtful and self._base_fails():
+            pruned = [obj for obj in self.question.pruned if obj not in doubtful] + ([] if passes else doubtful)
+            if replace(self, question=replace(self.question, pruned=tuple(pruned)))._passes(caveats) != passes:
+                keys = sorted(set(map(user_facing_key, doubtful)))
+                names = titles_of(keys)
+                outcome = f"fails if Helm keeps {names}" if passes else f"passes if Helm deletes {names}"
+                evidence = "The base revision fails, and Helm prunes by the last successful one."
+                yield HISTORY_UNKNOWN.finding(f"the release {outcome}", keys, evidence=[evidence])
+
+    def _base_fails(self) -> bool:
+        assert self._context is not None
+        keys = {pod.workload for pod in self._context.result.tasks if not pod.placed}
+        refusals = (caveat for caveat in self._caveats_of_base if caveat.blocks or caveat.code in _HELM_FAILURES)
+        return any(map(self._scope.includes, keys)) or any(map(self.stops_change, refusals))
+
+    def _passes(self, known: Sequence[Caveat]) -> bool:
+        """Return whether the change passes in every order of events, without an unknown beyond `known`."""
+        result = simulate_without_report(self.cluster, self.question, self.release)
+        results, _ = self.check(result)
+        caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, self.release))
+        codes = {caveat.code for caveat in known if caveat.is_open}
+        problems = [caveat for caveat in caveats if caveat.blocks or (caveat.is_open and caveat.code not in codes)]
+        if self.excused(problems) != problems or not all(result.passed for result in results):
+            return False
+        repeats = repeat_scenario(self.inputs(self.release), self.expectations, self.release, result, results)
+        return not any(repeat.comparison for repeat in repeats)
+
+    @cached_property
+    def _scope(self) -> ReleaseScope:
+        return ReleaseScope(self.release, self.question.pruned, self.changed_keys, self.cluster.objects)
+
+    @cached_property
+    def _required_keys(self) -> set[WorkloadKey]:
+        """The workloads that need new pods for the change to take effect. Nothing excuses their failure."""
+        edited = new_template_keys(self.base, self.release) if self.base else ()
+        return self._scope.hooks.union(edited, map(user_facing_key, self.release.restarted))
+
+    @cached_property
+    def _caveats_of_base(self) -> list[Caveat]:
+        assert self._context is not None
+        return self.cluster.caveats(SettledCluster(self.cluster.input, self._context.result, self.base))
+
+    @cached_property
+    def changed_keys(self) -> set[WorkloadKey]:
+        """The objects that the change adds, edits, restarts or removes."""
+        unchanged = unchanged_keys(self.base, self.release) if self.base else set()
+        objects = (*self.release.objects, *self.release.restarted, *self.question.pruned)
+        return set(map(user_facing_key, objects)) - unchanged
+
+    @cached_property
+    def _caveats_of_change(self) -> list[Caveat] | None:
+        """What applying only the changed objects gives. That attributes a finding which names none of them."""
+        assert self.base is not None
+        manifests = change_alone(self.release, unchanged_keys(self.base, self.release))
+        if not (manifests.objects or manifests.restarted or self.question.pruned or self.question.changes):
+            return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))  # only pending pods would run
+        with optional_check(self.observer, "the simulation of the change alone"):
+            question = replace(self.question, changes=self._changes_for(manifests))
+            result = simulate_without_report(self.cluster, question, manifests)
+            return self.cluster.caveats(SettledCluster(self.cluster.input, result, manifests))
+        return None
+
+    def _changes_for(self, manifests: ManifestSet) -> list[Change]:
+        """Leave out what belongs to the release: a patch of its manifests, and a change of what only it has."""
+        changes = cluster_changes(self.release.objects, self.question.changes)
+        question = replace(self.question, pruned=(), changes=changes)
+        return applicable_changes(self.cluster.session, simulation_spec(question, manifests))
+
+    @cached_property
+    def _context(self) -> CheckContext | None:
+        if self.base is None and self.release.raw_input is None and not self.question.changes:
+            return None
+        manifests = self.base or ManifestSet()
+        with optional_check(self.observer, "the comparison with the state before the change"):
+            changes = () if self.base is None else self._changes_for(manifests)
+            question = replace(self.question, pruned=(), changes=changes)
+            result = simulate_without_report(self.cluster, question, manifests)
+            inputs = replace(self, question=question).inputs(manifests)
+            return CheckContext(
+                self.expectations, result, manifests, inputs, self.observer, self.workers, max_findings=None
+            )
+        return None
+
+    @cached_property
+    def _results_by_rule(self) -> dict[str, list[ExpectationResult]]:
+        return {}
+
+    def _results(self, rule: str) -> list[ExpectationResult]:
+        if rule not in self._results_by_rule and self._context is not None:
+            results = self._results_by_rule[rule] = []
+            # An object that only the release has is not found, and has no failure to compare with.
+            with optional_check(self.observer, f"the comparison of {rule} before the change"), suppress(UsageError):
+                results.extend(expectation_types()[rule].run(self._context))
+        return self._results_by_rule.get(rule, [])
+
+
+def _failing(results: Sequence[ExpectationResult], excused: Sequence[Caveat]) -> set[WorkloadKey | None]:
+    """Return the workloads that lack pods for a reason that was excused."""
+    violations = (violation for result in results if result.rule == "schedulable" for violation in result.excused)
+    caveats = (caveat for caveat in excused if caveat.blocks or caveat.code == "workload-unfinished")
+    return {violation.workload for violation in violations}.union(*map(_keys, caveats))
+
+
+def _keys(caveat: Caveat) -> set[WorkloadKey]:
+    """Return the objects that a finding names, and the workloads that it blocks."""
+    names = (("default", *name.split("/"))[-3:] for name in caveat.workloads if "/" in name)
+    blocked = {WorkloadKey(kind, namespace, name) for namespace, kind, name in names}
+    return blocked | {WorkloadKey(obj.kind, obj.namespace or "default", obj.name) for obj in caveat.objects}
+
+
+def _claims(*caveats: Caveat) -> set[tuple[str, str, WorkloadKey | None]]:
+    """Split findings into what they say about each object."""
+    return {(caveat.code, caveat.weight, key) for caveat in caveats for key in _keys(caveat) or [None]}
+
+
+def _identity(caveat: Caveat) -> object:
+    return caveat.code, caveat.weight, caveat.message, frozenset(_keys(caveat)), frozenset(caveat.workloads)

@@ -1,0 +1,90 @@
+"""Finish the fixes of a gate by running its scenarios again: test their advice, and find what lets all pass."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.advice.fix import Fix
+from kschedctl.advice.question import STILL_FAILS, FixOutcome
+from kschedctl.advice.search.proof import in_scenario, limited_by
+from kschedctl.observer import Observer
+from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
+from kschedctl.operations.shared.fixes.advice_results import AdviceResults
+from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
+from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
+from kschedctl.reports.diagnostic.findings import ranked_doubts
+from kschedctl.reports.diagnostic.subject import Answer
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.suggest.compat_keys import with_further_fixes
+from kschedctl.whatif.changes.changes import Change
+
+Rerun = Callable[[Sequence[Change]], ScenarioRun]
+"""Runs one scenario again with the changes of a fix."""
+
+
+def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun], observer: Observer) -> Gate:
+    """Return the report with its tested advice and its fixes. Each scenario has an entry in `runs` and `reruns`."""
+    if report.passed:
+        results = _results_for_doubt(report, runs, reruns)
+        return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], results.fixes)
+    runs = list(map(_with_tested_advice, runs, reruns))
+    fixes = [fix for run in runs for fix in run.fixes]
+    if fixes and runs[1:]:
+        observer.progress("Verifying the fix with all scenarios", 0, None)
+        fixes = _for_all_scenarios(fixes, reruns)
+        if sum(not run.report.passed for run in runs) > 1:  # A fix for one of them was not tried in the others.
+            fixes = [limited_by(fix, STILL_FAILS) if fix.scenario else fix for fix in fixes]
+    return report_of_runs(report.scheduler, runs, fixes)
+
+
+def _results_for_doubt(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequence[Rerun]) -> AdviceResults:
+    """Test the advice for the doubt in the headline. All scenarios must still pass with it."""
+
+    def ask_with(changes: Sequence[Change]) -> Answer:
+        return Answer.of(report_of_runs(report.scheduler, [rerun(changes) for rerun in reruns]))
+
+    doubt = next(iter(ranked_doubts(report.all_caveats())), None)
+    prepared = next((run.prepared for run in runs if doubt in run.report.caveats), None)
+    if prepared is None:
+        return AdviceResults()
+    return AdviceTrials(prepared.cluster, prepared.release, ask_with).run(Answer.of(report))
+
+
+def _with_tested_advice(run: ScenarioRun, rerun: Rerun) -> ScenarioRun:
+    """Test the advice of a scenario, if it fails."""
+    prepared = run.prepared
+    if prepared is None or run.report.passed:
+        return run
+    trials = AdviceTrials(prepared.cluster, prepared.release, lambda changes: _answer_of(rerun(changes).report))
+    results = trials.run(_answer_of(run.report))
+    fixes = in_scenario(results.fixes, run.report.name)
+    return _revised(replace(run, report=with_further_fixes(run.report, fixes), fixes=[*run.fixes, *fixes]), results)
+
+
+def _answer_of(scenario: ScenarioResult) -> Answer:
+    return Answer(
+        simulated=scenario.simulated_answer(), blocked=scenario.causes, caveats=scenario.caveats, fixes=scenario.fixes
+    )
+
+
+def _revised(run: ScenarioRun, results: AdviceResults) -> ScenarioRun:
+    report = run.report
+    if report.simulation is None or not results.results:
+        return run
+    simulation = results.revised_report(report.simulation)
+    report = replace(report, simulation=simulation, causes=results.revised_entries(report.causes))
+    return replace(run, report=report, blocked=results.revised_entries(run.blocked))
+
+
+def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fix]:
+    """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
+    firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
+    is_promising = all(fix.is_complete for fix in firsts)
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        return FixOutcome() if is_promising and all(rerun(changes).report.passed for rerun in reruns) else STILL_FAILS
+
+    best = fix_for_all_parts(firsts, ask)
+    return [best, *(fix for fix in fixes if fix.changes != best.changes)] if best else list(fixes)

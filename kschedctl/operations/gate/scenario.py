@@ -1,0 +1,291 @@
+"""Run one scenario of a gate: simulate it, reach a verdict, diagnose a failure, and then build its report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.advice.fix import Fix
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.errors import KschedError, UsageError
+from kschedctl.findings.subjects import CheckedScenario, NodeAutoscaling
+from kschedctl.observer import Observer
+from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.gate.baseline import Baseline, optional_check
+from kschedctl.operations.gate.revisions import Revisions, read_revisions
+from kschedctl.operations.gate.scenario_orders import repeat_scenario
+from kschedctl.operations.gate.sources import repository_sources
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.simulate.api import (
+    SimulationQuestion,
+    SimulationRun,
+    simulate_with_report,
+    simulate_without_report,
+)
+from kschedctl.parallel import Workers
+from kschedctl.reports.blocked import merged_entries
+from kschedctl.reports.gate.build import (
+    ScenarioDiagnosis,
+    change_impact,
+    gate_report,
+    scenario_report,
+    scenario_verdict,
+)
+from kschedctl.reports.gate.errors import error_text, skipped_document
+from kschedctl.reports.gate.model import Gate, ScenarioResult, ScenarioVerdict
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary
+from kschedctl.reports.summaries import caveat_of
+from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
+from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.simulate import SimulationResult
+
+if TYPE_CHECKING:
+    from kschedctl.operations.shared.since.search import SinceResult
+
+
+class ScenarioRun(Struct, frozen=True):
+    """A scenario's report, and the fixes and blocked workloads that it adds to the whole gate.
+
+    `prepared` has its cluster and release, unless they could not be read.
+    """
+
+    report: ScenarioResult
+    fixes: Sequence[Fix] = ()
+    blocked: Sequence[Blocked] = ()
+    prepared: PreparedSimulation | None = None
+
+
+class _Evaluation(Struct, frozen=True):
+    """The results of a scenario before any search for causes or fixes."""
+
+    run: SimulationRun
+    outcomes: Sequence[ExpectationResult]
+    blocked_by_drains: Sequence[BlockedWorkload]
+    impact: Impact | None
+    verdict: ScenarioVerdict
+
+
+def run_scenario(
+    scenario: Scenario,
+    question: SimulationQuestion,
+    cluster: Cluster,
+    open_stdin: Callable[[], BinaryIO | None],
+    observer: Observer,
+    workers: Workers,
+    unused_paths: Sequence[str],
+) -> ScenarioRun:
+    """Run a scenario. `unused_paths` are the command's manifests that no scenario reads.
+
+    Raises:
+        KschedError: The scenario cannot be run.
+    """
+    cluster = cluster.with_autoscaler_changes(question.changes)
+    if scenario.base and not scenario.manifests:
+        raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
+    revisions = read_revisions(scenario, cluster, question.changes, open_stdin, observer)
+    release = revisions.release
+    if revisions.base is not None:
+        release = with_unchanged_resources(revisions.base, release, cluster.objects)
+        question = replace(question, pruned=pruned_objects(revisions.base, release))
+    question = replace(question, retries_refused=scenario.expectations.counts_own_pending)
+    baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers)
+
+    evaluation = _evaluate(scenario, baseline, revisions, unused_paths)
+    verdict = evaluation.verdict
+    impact = None
+    if evaluation.impact is not None:
+        margins = _margins(evaluation.impact, scenario.expectations, evaluation.outcomes, observer)
+        impact = change_impact(evaluation.impact, margins, release)
+    diagnosis = ScenarioDiagnosis(verdict.simulation) if verdict.passed else _diagnose(baseline, evaluation)
+
+    report = scenario_report(scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact)
+    sources = repository_sources(scenario, verdict, impact, release, open_stdin, report.causes)
+    report = replace(report, repository_sources=list(sources))
+    if fixes := diagnosis.fixes:
+        from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
+
+        fixes = in_scenario(fixes, scenario.name)
+    return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
+
+
+def report_of_runs(scheduler: SchedulerSummary, runs: Sequence[ScenarioRun], fixes: Sequence[Fix] = ()) -> Gate:
+    """Return the report on a gate with these scenarios. `fixes` are those for all of them."""
+    blocked = merged_entries(run.blocked for run in runs)
+    return gate_report([run.report for run in runs], scheduler, fixes=fixes, blocked=blocked)
+
+
+def diagnose_scenario(scenario: Scenario, baseline: Baseline) -> ScenarioDiagnosis:
+    """Return only the blocked workloads and the fixes of a scenario that has failed, and that has no base revision."""
+    return _diagnose(baseline, _evaluate(scenario, baseline, Revisions(baseline.release), ()))
+
+
+def _evaluate(
+    scenario: Scenario, baseline: Baseline, revisions: Revisions, unused_paths: Sequence[str]
+) -> _Evaluation:
+    """Simulate the release, check the expectations, and collect the caveats."""
+    cluster = baseline.cluster
+    release = baseline.release
+    expectations = baseline.expectations
+    run = simulate_with_report(cluster, baseline.question, release, will_drain=expectations.evicts_pods, repeats=False)
+    outcomes, impact = baseline.check(run.result)
+    if not all(outcome.passed for outcome in outcomes):
+        announce_failure(cluster, baseline.observer)
+    base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
+    summary = cluster.checked(
+        _without_unrelated_doubt(baseline, run, outcomes),
+        CheckedScenario(cluster.input, run.result, expectations, outcomes, unused_paths, base_error),
+        *repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes),
+    )
+    outcomes, blocked_by_drains = _explain_drains(baseline, run.result, outcomes)
+    outcomes = [_explain_preemptions(baseline, run.result, outcome) for outcome in outcomes]
+    counted, excused = _split_caveats(baseline, summary.caveats, outcomes, revisions.shared_problems)
+    has_release = release.raw_input is not None or baseline.base is not None
+    if has_release and cluster.omissions.incomplete_workloads and all(outcome.passed for outcome in outcomes):
+        from kschedctl.operations.gate.missing_pods import with_harmless_gaps_as_notes  # few inputs lack pods
+
+        counted = with_harmless_gaps_as_notes(baseline, counted)
+    simulation = replace(run.report, cluster=replace(summary, caveats=counted))
+    verdict = scenario_verdict(scenario, outcomes, simulation, release, excused)
+    return _Evaluation(run, outcomes, blocked_by_drains, impact, verdict)
+
+
+def _explain_preemptions(
+    baseline: Baseline, result: SimulationResult, outcome: ExpectationResult
+) -> ExpectationResult:
+    if outcome.rule != "no-preemption" or outcome.passed:
+        return outcome
+    from kschedctl.operations.gate.preemptors import with_preemption_causes  # only a failure needs it
+
+    return with_preemption_causes(outcome, baseline, result)
+
+
+def _without_unrelated_doubt(
+    baseline: Baseline, run: SimulationRun, outcomes: Sequence[ExpectationResult]
+) -> ClusterSummary:
+    """Drop the doubt whether pods that were already pending get a new node, if the scenario passes without them."""
+    summary = run.report.cluster
+    result = run.result
+    if not result.api_state.autoscaling.enabled or baseline.expectations.max_new_nodes is not None:
+        return summary
+    if not (all(outcome.passed for outcome in outcomes) and all(pod.was_pending for pod in result.unscheduled)):
+        return summary
+    scale_up = ScaleUpOutcome.from_simulation(result)
+    with_pending, without_pending = (
+        baseline.cluster.caveats(NodeAutoscaling(result.session, outcome, counted=True))
+        for outcome in (scale_up, replace(scale_up, unscheduled=()))
+    )
+    unrelated = [caveat for caveat in with_pending if caveat not in without_pending]
+    return replace(summary, caveats=[caveat for caveat in summary.caveats if caveat not in unrelated])
+
+
+def _explain_drains(
+    baseline: Baseline, result: SimulationResult, outcomes: list[ExpectationResult]
+) -> tuple[list[ExpectationResult], list[BlockedWorkload]]:
+    """Return the outcomes with next steps for their failed drains, and the workloads that those drains block."""
+    if not any(violation.drained for outcome in outcomes for violation in outcome.findings):
+        return outcomes, []
+    from kschedctl.operations.gate.blocked_drains import with_drain_advice  # slow to import
+
+    upgradable = baseline.expectations.upgradable
+    advised = [with_drain_advice(outcome, upgradable, result, baseline.cluster) for outcome in outcomes]
+    return [outcome for outcome, _ in advised], [entry for _, entries in advised for entry in entries]
+
+
+def _split_caveats(
+    baseline: Baseline,
+    caveats: Sequence[Caveat],
+    outcomes: Sequence[ExpectationResult],
+    shared_problems: Sequence[KschedError],
+) -> tuple[list[Caveat], list[Caveat]]:
+    """Return the caveats that count, including those about the base revision, and the ones that it excuses."""
+    allowed = baseline.cluster.allowed_caveats
+    violation_codes = ("api-removed", "unknown-fields") if baseline.expectations.no_unread else ("api-removed",)
+    caveats = [caveat for caveat in caveats if caveat.code not in violation_codes]  # expectations report those
+    excused = baseline.excused(caveats)
+    skipped = [skipped_document(problem, allowed) for problem in shared_problems]
+    base_findings = [
+        *baseline.helm_findings(outcomes, caveats, excused),
+        *baseline.undeployed_findings(outcomes, excused),
+    ]
+    caveats = [*caveats, *skipped, *(caveat_of(finding, allowed) for finding in base_findings)]
+    excused += (caveat for caveat in skipped if not baseline.stops_change(caveat))
+    return [caveat for caveat in caveats if caveat not in excused], excused
+
+
+def _margins(
+    impact: Impact, expectations: Expectations, results: Sequence[ExpectationResult], observer: Observer
+) -> list[LostMargin]:
+    """Return the lost margins. They mean nothing while the change leaves pods without a node."""
+    is_retried_in_vain = impact.after.spec.retries_refused and impact.after.not_created
+    if impact.after.succeeds or (all(result.passed for result in results) and not is_retried_in_vain):
+        with optional_check(observer, "the search for lost margins"):
+            return list(lost_margins(impact, expectations))
+    return []
+
+
+def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
+    """Find the workloads that fail a scenario, the earlier change that blocked them, and the fixes."""
+    from kschedctl.operations.gate.blocked import blocked_in_scenario  # only a failure needs it
+
+    verdict = evaluation.verdict
+    cluster = baseline.cluster
+    blocked = blocked_in_scenario(
+        verdict, baseline, evaluation.run.result, evaluation.outcomes, evaluation.blocked_by_drains
+    )
+    summary = verdict.simulation.cluster
+    if cluster.earlier is not None:
+        since = _search_since(baseline, evaluation, blocked)
+        summary = since.added_to(summary)
+        baseline = replace(baseline, cluster=since.cluster)
+    simulation = replace(verdict.simulation, cluster=summary)
+    fixes: list[Fix] = []
+    suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
+    if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
+        from kschedctl.advice.search.proof import with_preemption_note
+        from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice
+
+        blockers = [caveat for caveat in summary.caveats if caveat.blocks]
+        with fix_errors():
+            advice = scenario_advice(
+                baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats
+            )
+            simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
+            fixes = (
+                list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
+            )
+            blocked = [without_failed_advice(entry, advice) for entry in blocked]
+    return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
+
+
+def _search_since(baseline: Baseline, evaluation: _Evaluation, blocked: Sequence[Blocked]) -> SinceResult:
+    from kschedctl.operations.gate.scenario_fixes import failed_simulations
+    from kschedctl.operations.shared.since.search import since_for_simulations
+
+    result = evaluation.run.result
+    questions = failed_simulations(evaluation.outcomes, baseline.expectations, result)
+    options = baseline.inputs(baseline.release).options
+    return since_for_simulations(baseline.cluster, questions, options, result.spec, blocked)
+
+
+def _passes_with_autoscaling(cluster: Cluster, baseline: Baseline, evaluation: _Evaluation) -> bool | None:
+    """Check a failed scenario again with the cluster's autoscalers. Return None if that cannot help or cannot run."""
+    result = evaluation.run.result
+    was_previewed = evaluation.verdict.simulation.cluster.scale_up is not None or not result.pending
+    if evaluation.verdict.blockers or cluster.autoscales or not (was_previewed and result.session.has_autoscaler):
+        return None
+    autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
+    with optional_check(baseline.observer, "the preview with autoscaling"):
+        outcomes, _ = autoscaled.check(
+            simulate_without_report(autoscaled.cluster, baseline.question, baseline.release)
+        )
+        return all(outcome.passed for outcome in outcomes)
+    return None

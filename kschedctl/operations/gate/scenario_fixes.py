@@ -1,0 +1,193 @@
+"""Search for the fixes of a failed scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.advice.sources.placement_steps import placement_steps
+from kschedctl.advice.trials import without_preemption
+from kschedctl.causes.base import named
+from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.grouping import taking_turns
+from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.growth.trial import run_growth
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.failure_tolerance import FatalFailure
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
+from kschedctl.whatif.scenarios.upgradable import run_upgrade
+from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume
+
+_MAX_TRIALS: Final = 3
+"""The failed drains or zones of one expectation that are worked on together. The others come up again if need be."""
+
+
+def scenario_advice(
+    baseline: Baseline,
+    first: SimulationResult,
+    outcomes: Sequence[ExpectationResult],
+    blockers: Sequence[Caveat],
+    excused: Sequence[Caveat],
+) -> Advice:
+    """Search for what makes every expectation hold, without a blocker other than those that are `excused`.
+
+    `first`, `outcomes` and `blockers` are the scenario's results.
+    """
+    cluster = baseline.cluster
+    expectations = baseline.expectations
+    main = Question(simulate_and_resume)
+    prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
+    # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
+    rechecked = {caveat.code for caveat in cluster.caveats(prepared.settled(first))} if blockers else set()
+    parts = (part for outcome in outcomes for violation in outcome.findings for part in violation.parts or [violation])
+    reproduced = {(part.task.blocked.rule, str(part.workload)) for part in parts if part.task and part.task.blocked}
+    stays_blocked = any(
+        blocker.code not in rechecked and (blocker.code, title) not in reproduced
+        for blocker in blockers
+        for title in blocker.workloads or [""]
+    )
+    known = {caveat.code for caveat in excused}
+
+    def find_failures(result: SimulationResult, trial: TrialInputs) -> FixOutcome:
+        results = outcomes
+        question = replace(baseline.question, changes=result.spec.changes)
+        changed = replace(
+            baseline, cluster=cluster.with_session(trial.session), question=question, release=trial.release
+        )
+        if result is not first and baseline.base is not None:
+            results, _ = changed.check(result)
+        elif result is not first:  # nothing is excused, so the first failures are enough
+            inputs = changed.inputs(trial.release)
+            results = check_expectations(expectations, result, trial.release, inputs, max_findings=_MAX_TRIALS)
+        failed = [outcome for outcome in results if not outcome.passed]
+        simulations = list(_release_simulations(main, failed, result))
+        # Failures and drains are worked on once the release itself completes, and the headroom last.
+        simulations = simulations or [
+            simulation for outcome in failed for simulation in _disruption_simulations(outcome, expectations, result)
+        ]
+        simulations = simulations or [
+            FailedSimulation(main, headroom=headroom) for headroom in _headrooms(failed, expectations)
+        ]
+        if failed:
+            placements = [] if simulations else placement_steps(failed, expectations, result.api_state)
+            misplaced = frozenset(outcome.workload for outcome in failed if placements and outcome.workload)
+            return FixOutcome(simulations, is_blocked=not simulations, options=placements, remaining=misplaced)
+        if result is first:
+            return failures_of_checks(blockers, result)
+        settled = replace(prepared, release=trial.release).settled(result)
+        caveats = (caveat for caveat in cluster.caveats(settled) if caveat.code not in known)
+        return failures_of_checks(caveats, result, is_blocked=stays_blocked)
+
+    trial_kinds = (
+        expectations.survives_nodes,
+        expectations.survives_zones,
+        expectations.evicts_pods,
+        expectations.growth,
+    )
+    find_failures_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
+    return Advice(
+        prepared,
+        baseline.inputs(baseline.release).options,
+        first,
+        main,
+        find_failures,
+        find_failures_cycles,
+        baseline.base,
+        counts_blocker=lambda blocker: blocker not in excused,
+    )
+
+
+def failed_simulations(
+    outcomes: Sequence[ExpectationResult], expectations: Expectations, result: SimulationResult
+) -> list[Question]:
+    """Return the simulation of the release, and then those of its failed drains and node losses."""
+    failed = (outcome for outcome in outcomes if not outcome.passed)
+    simulations = (
+        simulation for outcome in failed for simulation in _disruption_simulations(outcome, expectations, result)
+    )
+    main = without_preemption(Question()) if expectations.no_preemption else Question()
+    return [main, *(simulation.question for simulation in simulations)]
+
+
+def _release_simulations(
+    main: Question, failed: Sequence[ExpectationResult], result: SimulationResult
+) -> Iterator[FailedSimulation]:
+    violations = [v for outcome in failed for v in outcome.findings if not (v.drained or v.failed or outcome.upgrade)]
+    # A PDB allows no eviction while its workload lacks the pods that the release asks for.
+    short_of_pods = {pod.workload for pod in result.simulator.newly_unscheduled}
+    by_pdbs = (violation for outcome in failed for violation in outcome.findings if violation.cause == "PDB")
+    violations += (violation for violation in by_pdbs if violation.workload in short_of_pods)
+    counts_old_pods = any(violation.already_pending for violation in violations)
+    workloads = {violation.workload for violation in violations}
+    simulation = FailedSimulation(
+        main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads
+    )
+    if violations and simulation.problem(result):
+        yield simulation
+    elif any(outcome.rule == ExpectationRule.NO_PREEMPTION for outcome in failed):
+        yield replace(simulation, question=without_preemption(Question()), is_hypothetical=True)
+
+
+def _disruption_simulations(
+    outcome: ExpectationResult, expectations: Expectations, result: SimulationResult
+) -> Iterator[FailedSimulation]:
+    if outcome.upgrade is not None:
+        if outcome.smallest_surge is None:
+            assert expectations.upgradable is not None
+            yield FailedSimulation(Question(partial(run_upgrade, expectations.upgradable)))
+        return
+    if outcome.grown is not None and not outcome.grown.succeeds:
+        yield FailedSimulation(Question(partial(run_growth, expectations.growth)))
+    # A node that an autoscaler has added may have another name next time.
+    autoscaled = {new_node.node.name for new_node in result.api_state.scale_up.nodes}
+    disrupted = (violation for violation in outcome.findings if violation.drained or violation.failed)
+    violations = [violation for violation in disrupted if autoscaled.isdisjoint(violation.drained or violation.failed)]
+    largest_first = sorted(violations, key=lambda violation: -violation.size)
+    by_size = taking_turns(largest_first, lambda violation: violation.cause)
+    trials = {v.drained or v.failed: v for v in by_size}
+    for names, violation in list(trials.items())[:_MAX_TRIALS]:
+        if violation.drained:
+            disruption = Disruption(DisruptionKind.DRAIN, names)
+        else:
+            disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
+        simulation = FailedSimulation(Question(disruption.after_changes))
+        if violation.failed and expectations.except_pinned:
+            failure = FatalFailure(names, (), nodes=tuple(disruption.nodes(result.simulator)))
+            simulation = replace(simulation, counts=partial(_is_movable, failure, result))
+        yield simulation
+
+
+def _is_movable(failure: FatalFailure, result: SimulationResult, pod: TrackedPod) -> bool:
+    return not failure.pins(pod, result.api_state)
+
+
+def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:
+    fields = {outcome.field for outcome in failed}
+    cluster_wide = (PoolHeadroom("", name, percent, (name,)) for name, percent in expectations.headroom.items())
+    return [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
+
+
+def without_failed_advice(entry: Blocked, advice: Advice) -> Blocked:
+    """Ask for nodes in place of a placement rule, if the trials show that no such rule passes."""
+    if entry.workload not in map(named, advice.beyond_edits):
+        return entry
+    cause = replace(
+        entry.cause,
+        failed_test="In a test, it was not enough to edit the workload.",
+        next_step="Add nodes that its pods can use where the scenario expects them, and run the gate again",
+        commands=[],
+    )
+    return replace(entry, cause=cause)

@@ -1,0 +1,1 @@
+"""`plan`: which nodes to add, remove or replace."""

@@ -1,0 +1,337 @@
+"""The Python API of `plan`: which nodes to add.
+
+    from kschedctl import Cluster, PlanQuestion, plan
+
+    answer = plan(Cluster.load("prod.json.gz"), PlanQuestion(catalogue="catalogue.yaml", manifests=["release/"]))
+    for added in answer.nodes:
+        print(added.count, added.shape, added.zone, added.cost)
+
+The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace as replace_change
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+from kschedctl.autoscaling.settings import read_instance_types
+from kschedctl.causes.lost_groups import (
+    lasting_node_types,
+    launchable_types,
+    nodes_of_failing_groups,
+    zones_without_new_nodes,
+)
+from kschedctl.errors import InputError, Place, UsageError
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.well_known import ZONE
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.plan.planned_pools import with_pools
+from kschedctl.operations.plan.scope import setting_aside, with_scope
+from kschedctl.operations.shared.answer import answer, planned_question
+from kschedctl.operations.shared.fixes.counted_nodes import node_fixes
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.plan.build import plan_report
+from kschedctl.reports.plan.model import NodePlan
+from kschedctl.reports.plan.safety import PlanSafety, named_workloads
+from kschedctl.reports.simulate.pending_inspection import Inspector
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.modes import FailMode
+from kschedctl.sources.node_templates import warn_without_pod_limit
+from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+from kschedctl.whatif.growth.pools import copies_within_limits
+from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
+from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
+from kschedctl.whatif.node_planning.mix_trials import order_trials
+from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.present_safety import accepting_zonal_volumes, already_failing
+from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.orders import Course, Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads.controllers import is_recreated
+
+
+class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `plan`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        catalogue: The file of node types and prices, or `-` for `stdin`. If empty, the cluster's instance types,
+            or else the types of its nodes.
+        headroom: Resources to keep free on every node.
+        survive_nodes: How many simultaneous node failures the cluster must survive.
+        survive_zones: How many simultaneous zone failures the cluster must survive.
+        max_cost: The maximum hourly cost, or None for no limit.
+        most_trials: The maximum number of node mixes to simulate.
+        fail_mode: What happens to the nodes that fail.
+        is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
+        survive_as_today: With a `ReplacePool`, require that no node loss does more harm than today.
+        allows_estimates: Verify only the best node type for a pool, as a safe plan always does.
+        prefers_safe_plan: Return what would be the report's `safe_plan`, if there is one. That saves verifying the
+            bare minimum.
+        except_pinned: Let pods that are pinned to a lost node or zone stay pending.
+    """
+
+    catalogue: str = ""
+    headroom: Sequence[Headroom] = ()
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    max_cost: float | None = None
+    most_trials: int = 200
+    fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
+    survive_as_today: bool = False
+    prefers_safe_plan: bool = False
+    allows_estimates: bool = False
+    except_pinned: bool = False
+
+
+def plan(
+    cluster: Cluster, question: PlanQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
+) -> NodePlan:
+    """Search for the cheapest additional nodes that make the pending pods and the manifests schedulable.
+
+    With a `ReplacePool` change, search for the node type and the count that it leaves open instead.
+
+    Raises:
+        UsageError: HiGHS is not installed, a change or a node type names a missing object, no node has a
+            headroom resource, or the trials ran out before any mix worked.
+        InputError: The catalogue or the manifests are invalid.
+    """
+    type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
+    cluster.require_node_access()
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    if any(isinstance(change, ReplacePool) for change in question.changes):
+        return _plan_pool(prepared, question, type_file, observer)
+    if question.survive_as_today:
+        raise UsageError("--survive today requires --shrink or --replace-pool", hint="Use --survive nodes=1.")
+    return _plan(prepared, question, type_file, observer)
+
+
+def _plan_pool(
+    prepared: PreparedSimulation, question: PlanQuestion, type_file: InstanceTypeFile | None, observer: Observer
+) -> NodePlan:
+    from kschedctl.operations.plan.replace_pool import PoolRequirements, plan_replacement
+
+    cluster = prepared.cluster.with_autoscaling(False, instance_types=type_file)
+    if prepared.cluster.autoscales:
+        observer.warning("--autoscale is ignored: a plan with --replace-pool counts all the nodes that the pool needs")
+    requirements = PoolRequirements(
+        survival=_failure_tolerance(question),
+        survive_as_today=question.survive_as_today,
+        allows_estimates=question.allows_estimates,
+        prefers_safe_plan=question.prefers_safe_plan,
+        headroom=question.headroom,
+        max_cost=question.max_cost,
+        max_trials=question.most_trials,
+    )
+    return plan_replacement(replace(prepared, cluster=cluster), requirements, observer)
+
+
+def _plan(
+    prepared: PreparedSimulation,
+    question: PlanQuestion,
+    type_file: InstanceTypeFile | None,
+    observer: Observer = SILENT,
+) -> NodePlan:
+    cluster = prepared.cluster
+    spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
+    spec = replace(spec, measures_slack=cluster.options.orders != 1)
+    inspector = Inspector(keep_node_results=False)
+    tolerance = _failure_tolerance(question)
+    catalog, first_results = _node_types(
+        prepared, spec, type_file, inspector, observer, for_failures=tolerance.is_required
+    )
+    spec = setting_aside(prepared, spec, catalog.shapes, for_failures=tolerance.is_required)
+    if spec.set_aside:  # those pods have no say in the node types either
+        catalog, first_results = _node_types(
+            prepared, spec, type_file, inspector, SILENT, for_failures=tolerance.is_required
+        )
+    if tolerance.zones and not tolerance.except_pinned:
+        today = simulate(cluster.session, prepared.scheduling, SimulationSpec()).simulator
+        tolerance = accepting_zonal_volumes(tolerance, today, first_results[0])
+    node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
+    warn_without_pod_limit(node_templates, observer)
+    check_resources(question.headroom, [*prepared.changed.nodes, *node_templates])
+    requirements = PlanRequirements(
+        spec,
+        catalog.shapes,
+        question.headroom,
+        question.survive_nodes,
+        question.survive_zones,
+        question.most_trials,
+        question.fail_mode,
+        first_results=[] if question.headroom else first_results,
+        # Growth comes over time, in an order that no one controls.
+        wants_all_orders=any(isinstance(change, Grow) for change in question.changes),
+        max_cost=question.max_cost,
+        accepted_losses=tolerance.accepted,
+        except_pinned=question.except_pinned,
+    )
+    node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspector.inspect, observer)
+    if type_file is None and (limited := _types_within_pool_limits(cluster, catalog, node_plan)):
+        stricter = replace(requirements, node_types=limited, first_results=[])
+        with suppress(UsageError):  # if the trials run out, the first plan stands and names the limit to raise
+            other = find_cheapest_mix(cluster.session, prepared.scheduling, stricter, inspector.inspect, observer)
+            is_affordable = question.max_cost is None or other.cost <= question.max_cost
+            if other.meets_requirements and other.holds_in_all_orders and is_affordable:
+                node_plan = other
+    planned = node_plan.simulation
+    if cluster.autoscales and question.headroom and planned.api_state.scale_up.nodes:
+        planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
+    if not node_plan.meets_requirements:
+        _require_all_types(type_file)
+
+    def build_report(repeated: RepeatedQuestion) -> NodePlan:
+        header = prepared.checked(
+            prepared.settled(planned, Effects(new_nodes=bool(node_templates), changes=True)),
+            PlannedNodes(cluster.input, planned),
+            Disruptions(cluster.input, planned, tolerance),
+            repeated,
+        )
+        report = plan_report(
+            node_plan,
+            requirements,
+            catalog,
+            header,
+            catalog_path="" if type_file is None else type_file.path,
+            max_cost=question.max_cost,
+            changes=prepared.change_texts,
+        )
+        if node_plan.meets_requirements:
+            report = with_pools(report, prepared, planned, question.fail_mode, observer)
+        safety = PlanSafety(already_failing=named_workloads(already_failing(tolerance)))
+        report = with_scope(replace(report, safety=safety), planned, tolerance)
+        return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
+
+    simulated = replace(
+        planned_question(prepared, planned, node_plan.failed, tolerance),
+        order_trials=_remaining_trials(prepared, node_plan, tolerance),
+        ask_again=lambda changed: _plan(changed, question, type_file),
+        supplies_nodes=True,
+    )
+    return answer(prepared, simulated, build_report)
+
+
+def _types_within_pool_limits(cluster: Cluster, catalog: NodeTypeCatalog, node_plan: NodePlanResult) -> list[NodeType]:
+    """Limit each of the cluster's own types to what its autoscaler allows. Return none if the plan keeps to that."""
+    counts = Counter[int]()
+    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
+        counts[column.node_type_index] += count
+    limits = [_allowed_copies(cluster, node_plan.simulation.api_state, node_type.like) for node_type in catalog.shapes]
+    if all(limit is None or counts[index] <= limit for index, limit in enumerate(limits)):
+        return []
+    return [replace(node_type, limit=limit) for node_type, limit in zip(catalog.shapes, limits, strict=True)]
+
+
+def _allowed_copies(cluster: Cluster, planned: ApiState, name: str) -> int | None:
+    """Return how many more nodes like one its node groups or its NodePool allow, or None without a limit."""
+    node = planned.original.find(Node, name)
+    members = [other for other in planned.original.nodes if node and node_pool(other) == node_pool(node)]
+    if maximum := ScaleDownRules(planned).max_size(members):
+        return max(maximum - len(members), 0)
+    return copies_within_limits(cluster.session.cluster, name)
+
+
+def _failure_tolerance(question: PlanQuestion) -> FailureTolerance:
+    return FailureTolerance(
+        question.survive_nodes,
+        question.survive_zones,
+        question.fail_mode,
+        question.is_fail_mode_assumed,
+        except_pinned=question.except_pinned,
+    )
+
+
+def _node_types(
+    prepared: PreparedSimulation,
+    spec: SimulationSpec,
+    type_file: InstanceTypeFile | None,
+    inspector: Inspector,
+    observer: Observer,
+    *,
+    for_failures: bool,
+) -> tuple[NodeTypeCatalog, list[SimulationResult]]:
+    """Return the node types to choose from, and any simulation without new nodes that the search can reuse."""
+    cluster = prepared.cluster
+    nodes = prepared.changed.nodes
+    result = simulate(
+        cluster.session, prepared.scheduling, spec, inspector=lambda _: inspector.inspect, observer=observer
+    )
+    dead_zones = zones_without_new_nodes(cluster.session)
+    failing = nodes_of_failing_groups(cluster.session)
+    for zone in sorted(dead_zones):
+        observer.warning(f"zone {zone} is down, so the plan adds no node there")
+    if failing:
+        observer.warning(f"the plan adds no node like {format_names(sorted(failing), 2)}, whose group is in backoff")
+    if type_file is not None:
+        catalog = without_new_architectures(
+            catalog_for_cluster(type_file, nodes, prepared.removed_nodes), nodes, observer
+        )
+        catalog = with_joined_pools(catalog, type_file, result, for_failures=for_failures)
+        catalog = launchable_types(catalog, cluster.session)
+        if not catalog.shapes:
+            raise InputError("no node type is left to choose from", place=Place(file=type_file.path))
+        return catalog, [result]
+    models = [node for node in nodes if node.name not in failing and node.metadata.labels.get(ZONE) not in dead_zones]
+    pods = [task.pod for task in result.tasks if task.name not in spec.set_aside]
+    if for_failures:  # any running pod may then need a new node
+        running = filter(is_recreated, result.api_state.pods_on(node.name for node in nodes))
+        pods += {result.api_state.workload_of(pod): pod for pod in running}.values()
+    catalog = lasting_node_types(models, pods)
+    if not catalog.shapes:
+        problem = "every node group that could grow is in backoff" if failing else "the cluster has no node to copy"
+        raise UsageError(problem, hint="Pass node types with --catalogue FILE.")
+    return catalog, [result]
+
+
+def _require_all_types(type_file: InstanceTypeFile | None) -> None:
+    if type_file is not None and type_file.is_partial:
+        raise InputError(
+            "no plan found, but the list of instance types is incomplete",
+            place=Place(file=type_file.path),
+            hint="Save it again without --max-items or --no-paginate.",
+        )
+
+
+def _new_node_fixes(node_plan: NodePlanResult, catalog: NodeTypeCatalog, caveats: Sequence[Caveat]) -> list[FixReport]:
+    """Report the nodes of a successful plan as a fix."""
+    if not node_plan.meets_requirements:
+        return []
+    planned = node_plan.simulation
+    additions = [
+        replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
+        for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
+    ]
+    helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
+    helped = {key for key in helped if key.kind != "DaemonSet"}
+    return node_fixes(additions, helped, caveats, planned.api_state.loaded)
+
+
+def _remaining_trials(
+    prepared: PreparedSimulation, node_plan: NodePlanResult, tolerance: FailureTolerance
+) -> list[Question]:
+    """Return what to repeat. If the search has tried the other orders, only the other fail mode is left."""
+    planned = node_plan.simulation
+    if not node_plan.meets_requirements:
+        return []
+    if node_plan.holds_in_all_orders and planned.succeeds:
+        return [Question(passed=replace(Course.of(planned, passes=True), may_differ=False))]
+    return order_trials(prepared.cluster.session, prepared.scheduling, planned, tolerance)

@@ -1,0 +1,57 @@
+"""Complete the report of `plan --shrink --right-size`: the comparison, its doubts, and the patches as a fix."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.search.proof import restated
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.findings.checks.right_sizing import RIGHT_SIZE_PLACEMENT
+from kschedctl.objects.phrases import plural
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.consolidation.right_sizing_build import right_sizing_report
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan
+
+
+def with_right_sizing(report: Consolidation, plan: RightSizedPlan, prepared: PreparedSimulation) -> Consolidation:
+    """Add the comparison. Requests that do not work are never offered as a fix."""
+    if plan.doubt:
+        caveat = caveat_of(RIGHT_SIZE_PLACEMENT.finding(plan.doubt), prepared.cluster.allowed_caveats)
+        report = replace(report, cluster=with_caveats(report.cluster, caveat))
+    is_refused = any(caveat.blocks for caveat in report.cluster.caveats)
+    fits = not (is_refused or plan.blocker or plan.both.unscheduled_pods or plan.both.failed)
+    return replace(
+        report,
+        blocker=report.blocker or plan.blocker,
+        right_sizing=right_sizing_report(plan, fits=fits),
+        fixes=_patches_as_fix(plan, prepared) if fits and prepared.cluster.options.fixes else [],
+    )
+
+
+@best_effort
+def _patches_as_fix(plan: RightSizedPlan, prepared: PreparedSimulation) -> list[FixReport]:
+    api_state = plan.both.simulation.api_state
+    patches = [patch for right_sizing in api_state.right_sizings for patch in right_sizing.patches.items()]
+    # If the new requests take the whole saving, a restart may fail with all nodes too, once the pods have moved.
+    if not patches or (plan.alone.removals and not plan.both.removals):
+        return []
+    step = ChangeStep(
+        FixKind.REQUEST,
+        f"Set the recommended requests and limits of {plural(len(dict(patches)), 'workload')}",
+        changes=tuple(JsonPatch(str(key), operations) for key, operations in patches),
+        consequence="That restarts their pods, which can fit and still be throttled or OOM-killed.",
+    )
+    admission = FixAdmission(prepared.cluster.session, prepared.release)
+    definitions = Definitions(prepared.release, api_state.loaded, admission=admission)
+    outcome = FixOutcome(is_blocked=not plan.both.removals, depends_on_order=bool(plan.doubt))
+    return [fix_report(restated(step, (), definitions, outcome))]

@@ -1,0 +1,446 @@
+"""The Python API of `plan --shrink`: which nodes can be removed.
+
+    from kschedctl import Cluster, ConsolidationQuestion, consolidate
+
+    answer = consolidate(Cluster.load("prod.json.gz"), ConsolidationQuestion(catalogue="catalogue.yaml"))
+    for node in answer.nodes:
+        print(node.name, node.pods, node.saved)
+
+The result is a `kschedctl.reports.consolidation.model.Consolidation`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import cached_property, partial
+from typing import BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+from kschedctl.autoscaling.settings import read_instance_types
+from kschedctl.errors import UnsupportedError
+from kschedctl.findings.checks.cluster_input import missing_pod_findings, uncollected_claims
+from kschedctl.findings.checks.drains import HOST_PATH_DATA
+from kschedctl.findings.checks.kinds import unevaluated_findings
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
+from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.plan.scope import setting_aside, with_scope
+from kschedctl.operations.shared.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
+from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.consolidation.build import consolidation_report, filter_reasons_by_node
+from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
+from kschedctl.reports.drain.scale_down import ScaleDownReport, scale_down_reports
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.plan.safety import BareMinimum, PlanSafety, named_workloads
+from kschedctl.reports.simulate.build import make_explainer
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
+from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.changes.right_size import RightSize
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
+from kschedctl.whatif.disruption.scale_down.recorded import with_records
+from kschedctl.whatif.node_planning.consolidation import (
+    DEFAULT_MAX_REMOVAL_ORDERS,
+    ConsolidationRequirements,
+    ConsolidationResult,
+)
+from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
+from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance, protects_pods
+from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
+from kschedctl.whatif.node_planning.safe_shrink import (
+    after_rollouts,
+    apart_from_pools,
+    lost_failure,
+    overfull_pools,
+    safe_requirements,
+    without_failing_pools,
+)
+from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
+from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.new_risks import PresentLosses, gathered_on_one_node
+from kschedctl.whatif.scenarios.margins import is_too_large
+from kschedctl.whatif.simulate import SimulationSpec, simulate, start_simulator
+from kschedctl.workloads.workload import WorkloadKey
+
+
+class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `consolidate`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        catalogue: The file of node types and prices, or `-` for `stdin`. If None, all nodes cost the same.
+        keep: Nodes that must stay, by name or label selector.
+        headroom: Resources to keep free on every node.
+        survive_nodes: How many simultaneous node failures the remaining cluster must survive.
+        survive_zones: How many simultaneous zone failures the remaining cluster must survive.
+        most_walks: The maximum number of removal orders to try.
+        fail_mode: What happens to the nodes that fail.
+        is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
+        survive_as_today: Require that no node loss does more harm than today.
+        allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer. Report neither if
+            the documents show a safe plan instead.
+        except_pinned: Let pods that are pinned to a lost node or zone stay pending.
+    """
+
+    catalogue: str | None = None
+    keep: Sequence[str] = ()
+    headroom: Sequence[Headroom] = ()
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    most_walks: int = DEFAULT_MAX_REMOVAL_ORDERS
+    fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
+    survive_as_today: bool = False
+    allows_estimates: bool = False
+    except_pinned: bool = False
+
+
+def consolidate(
+    cluster: Cluster, question: ConsolidationQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
+) -> Consolidation:
+    """Find nodes to remove, in an order that keeps all pods schedulable and respects PodDisruptionBudgets.
+
+    Raises:
+        UsageError: HiGHS is not installed; a change, a node type or `keep` names a missing object; or no node
+            has a headroom resource.
+        InputError: The catalogue or the manifests are invalid.
+        UnsupportedError: The input lacks pods, unless that caveat is allowed.
+    """
+    cluster.require_node_access()
+    _require_all_pods(cluster, question)
+    type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
+    ignored_autoscaling = []
+    if cluster.autoscales:
+        ignore_reason = (
+            "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
+        )
+        cluster = cluster.with_autoscaling(False)
+        ignored_autoscaling.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
+    if any(isinstance(change, ReplacePool) for change in question.changes):
+        cluster = cluster.with_autoscaling(False, instance_types=type_file)
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return _shrink(prepared, question, type_file, ignored_autoscaling, observer)
+
+
+def _shrink(
+    prepared: PreparedSimulation,
+    question: ConsolidationQuestion,
+    type_file: InstanceTypeFile | None,
+    ignored_autoscaling: Sequence[NodeAutoscaling],
+    observer: Observer = SILENT,
+) -> Consolidation:
+    planner = _ShrinkPlanner(prepared, question, type_file, ignored_autoscaling, observer)
+    report = planner.report(planner.minimum)
+    safe_plan = planner.safe_report(report)
+    if safe_plan is None:
+        return report
+    return safe_plan if question.survive_as_today else replace(report, safe_plan=safe_plan)
+
+
+class _FoundRemovals(Struct, frozen=True):
+    """The `result` of one search. With right-sizing, `right_sized` compares it with shrinking alone."""
+
+    requirements: ConsolidationRequirements
+    result: ConsolidationResult
+    right_sized: RightSizedPlan | None = None
+
+    @property
+    def today(self) -> Simulator:
+        """The cluster with all its nodes and its present requests."""
+        return (self.right_sized.alone if self.right_sized else self.result).simulation.simulator
+
+
+class _ShrinkPlanner:
+    """Builds the reports of the bare minimum and of the safe plan, which share what the autoscalers do."""
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        question: ConsolidationQuestion,
+        type_file: InstanceTypeFile | None,
+        ignored_autoscaling: Sequence[NodeAutoscaling],
+        observer: Observer,
+    ) -> None:
+        self._prepared = prepared
+        self._question = question
+        self._type_file = type_file
+        self._ignored_autoscaling = ignored_autoscaling
+        self._observer = observer
+        catalog = None
+        if type_file is not None:
+            catalog = catalog_for_cluster(type_file, prepared.changed.nodes, prepared.removed_nodes)
+        self._has_prices = catalog is not None and catalog.priced
+        if question.headroom:
+            check_resources(question.headroom, prepared.changed.nodes)
+        self.requirements = _requirements(
+            prepared.cluster, question, setting_aside(prepared, prepared.plan()), catalog
+        )
+        if self.requirements.survival.is_required:
+            spec = self.requirements.spec_with_headroom
+            spec = replace(spec, changes=[change for change in spec.changes if not isinstance(change, RightSize)])
+            today = simulate(prepared.cluster.session, prepared.scheduling, spec).simulator
+            self.requirements = without_failing_pools(self.requirements, today)
+
+    @cached_property
+    def minimum(self) -> _FoundRemovals:
+        """The bare minimum."""
+        return _search(self._prepared, self.requirements, self._observer)
+
+    @cached_property
+    def _present_losses(self) -> PresentLosses:
+        return PresentLosses(self.minimum.today, self._question.fail_mode)
+
+    @cached_property
+    def _tolerance_to_keep(self) -> FailureTolerance | None:
+        """What a safe plan must survive, or None if no such plan is sought."""
+        minimum = self.minimum
+        if self.requirements.survival.is_required:
+            return None
+        pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
+        nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
+        tolerance = present_tolerance(self._present_losses)
+        return tolerance if protects_pods(tolerance, minimum.today, nodes) else None
+
+    @cached_property
+    def _lost_failure(self) -> FatalFailure | None:
+        """A node loss that does more harm with the bare minimum than today."""
+        tolerance = self._tolerance_to_keep
+        return lost_failure(self.minimum.result, tolerance, self._prepared.scheduling) if tolerance else None
+
+    def safe_report(self, report: Consolidation) -> Consolidation | None:
+        """Return the plan that keeps today's safety, given the `report` of the bare minimum."""
+        if report.verdict == "no" or (tolerance := self._tolerance_to_keep) is None:
+            return None
+        minimum = self.minimum
+        safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
+        failure = self._lost_failure
+        if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
+            return replace(report, safety=safety)
+        requirements = safe_requirements(self.requirements, tolerance, minimum.result)
+        rolled_out = minimum.result.simulation.simulator
+        if failing := self._failing_pools():
+            requirements = apart_from_pools(requirements, failing, rolled_out.api_state.nodes)
+            safety = replace(safety, failing_pools=sorted(failing))
+        when_resized = after_rollouts(requirements, rolled_out) if minimum.right_sized else None
+        safe = _search(self._prepared, requirements, self._observer, when_resized)
+        if (failure and not minimum.right_sized) or safe.result.savings < minimum.result.savings:
+            bare = BareMinimum(
+                nodes=report.total - len(report.nodes),
+                cost=report.cost_after if report.priced else None,
+                exposed=named_workloads(pod.workload for pod in failure.pending) if failure else [],
+            )
+            safety = replace(safety, minimum=bare)
+        return replace(self.report(safe), safety=safety)
+
+    def _failing_pools(self) -> dict[str, set[WorkloadKey]]:
+        """Return the pools that have no spare node, even once right-sized, if another pool has nodes to remove."""
+        minimum = self.minimum
+        failing = overfull_pools(self._present_losses)
+        if failing and minimum.right_sized:
+            resized = overfull_pools(PresentLosses(minimum.result.simulation.simulator, self._question.fail_mode))
+            failing = {pool: workloads for pool, workloads in failing.items() if pool in resized}
+        shrinking = {pool_or_instance_type(removal.node) or UNNAMED_POOL for removal in minimum.result.removals}
+        return failing if shrinking - failing.keys() else {}
+
+    def report(self, found: _FoundRemovals) -> Consolidation:
+        """Run the checks on a plan, and report it."""
+        prepared = self._prepared
+        question = self._question
+        result = found.result
+        # A plan that only keeps today's safety does not answer for what a failure does today in other respects.
+        asked = self.requirements.survival
+        report = consolidation_report(
+            result,
+            self.requirements,
+            _checked_header(prepared, result, asked, self._ignored_autoscaling),
+            catalog_path=None if self._type_file is None else self._type_file.path,
+            has_prices=self._has_prices,
+            changes=prepared.change_texts,
+            scale_down=self._scale_down,
+        )
+        if found.right_sized:
+            from kschedctl.operations.plan.right_sizing import with_right_sizing  # slow to import
+
+            report = with_right_sizing(report, found.right_sized, prepared)
+        elif found is self.minimum and not question.allows_estimates:
+            report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))
+        elif found is self.minimum and not self._lost_failure:
+            one_order = replace(prepared.scheduling, orders=1)
+            report = replace(report, drainable_estimate=_removable_if_unprotected(prepared, found, one_order))
+        report = replace(
+            report,
+            no_longer_survives=list(_lost_tolerances(result, self._present_losses)),
+            on_one_node=_workloads_on_one_node(result),
+            safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
+        )
+        simulated = replace(
+            _before_removals(prepared, result, asked),
+            ask_again=self._ask_again,
+        )
+        return answer(prepared, simulated, lambda _: with_scope(report, result.simulation, asked))
+
+    def _ask_again(self, changed: PreparedSimulation) -> Consolidation:
+        """Plan with a fix. The command ignores autoscalers, also if the fix enables them."""
+        if changed.cluster.autoscales:
+            changed = PreparedSimulation(changed.cluster.with_autoscaling(False), changed.options, changed.release)
+        return _shrink(changed, self._question, self._type_file, self._ignored_autoscaling)
+
+    @cached_property
+    def _scale_down(self) -> list[ScaleDownReport]:
+        cluster = self._prepared.cluster
+        spec = self.requirements.spec
+        # The catalogue's prices also decide whether Karpenter would replace a node.
+        prices = self._type_file if self._question.catalogue else None
+        session = cluster.with_autoscaling(False, instance_types=prices).session
+        results = with_records(
+            check_all_nodes(session, self._prepared.scheduling, spec),
+            session,
+            is_changed=any((cluster.changes, spec.changes, spec.manifests, spec.pruned)),
+        )
+        return with_scale_down_fixes(scale_down_reports(results), self._prepared, session, spec)
+
+
+def _before_removals(
+    prepared: PreparedSimulation, result: ConsolidationResult, survival: FailureTolerance
+) -> SimulatedQuestion:
+    """Describe the cluster with all its nodes. If that is healthy, no workload is blocked, even if no node can go."""
+    spec = replace(result.simulation.spec, ignore_pending=True)
+    if not (result.unscheduled_pods or result.failed or result.simulation.stuck_rollouts):
+        return SimulatedQuestion(spec=spec, find_blocked=list, final_session=result.simulation.session)
+    failed = result.failed.failed if result.failed else ()
+    return planned_question(prepared, diagnosed_simulation(prepared, spec), failed, survival)
+
+
+def _requirements(
+    cluster: Cluster, question: ConsolidationQuestion, spec: SimulationSpec, catalog: NodeTypeCatalog | None
+) -> ConsolidationRequirements:
+    return ConsolidationRequirements(
+        spec,
+        question.headroom,
+        () if catalog is None else catalog.shapes,
+        question.keep,
+        FailureTolerance(
+            question.survive_nodes,
+            question.survive_zones,
+            question.fail_mode,
+            question.is_fail_mode_assumed,
+            except_pinned=question.except_pinned,
+        ),
+        question.most_walks,
+        [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],
+    )
+
+
+def _search(
+    prepared: PreparedSimulation,
+    requirements: ConsolidationRequirements,
+    observer: Observer,
+    when_resized: ConsolidationRequirements | None = None,
+) -> _FoundRemovals:
+    """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
+    cluster = prepared.cluster
+    explain_decision = make_explainer(prepared.head, every_failure=True)
+    search = partial(
+        shrink,
+        cluster.session,
+        prepared.scheduling,
+        decision_inspector=explain_decision,
+        observer=observer,
+        keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
+    )
+    if not any(isinstance(change, RightSize) for change in requirements.spec.changes):
+        return _FoundRemovals(requirements, search(requirements))
+    right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search, when_resized)
+    return _FoundRemovals(requirements, right_sized.both, right_sized)
+
+
+def _checked_header(
+    prepared: PreparedSimulation,
+    result: ConsolidationResult,
+    survival: FailureTolerance,
+    ignored_autoscaling: Sequence[NodeAutoscaling],
+) -> ReportHeader:
+    """Run the checks on the drains and on the nodes that stay."""
+    cluster = prepared.cluster
+    # The drains come first if there are any, because the report's other figures are theirs.
+    settled_clusters = [
+        prepared.settled(simulation, Effects(drains=True, changes=True, shrinks=True))
+        for simulation in (*result.drains[:1], result.simulation)
+    ]
+    objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]
+    report_header = prepared.checked(
+        *settled_clusters,
+        Disruptions(cluster.input, result.simulation, survival, objections=objections),
+        *ignored_autoscaling,
+    )
+    kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))
+    unevaluated = map(caveat_of, unevaluated_findings(uncollected_claims(cluster.input, kept_pods)))
+    return replace(report_header, cluster=with_caveats(report_header.cluster, *unevaluated))
+
+
+def _removable_if_unprotected(
+    prepared: PreparedSimulation, found: _FoundRemovals, options: SchedulingOptions
+) -> int | None:
+    """Count the nodes that could go without scale-down protections. Return None if that is not tried."""
+    result = found.result
+    requirements = found.requirements
+    is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
+    if not is_protected or is_too_large(result.simulation):
+        return None
+    unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
+    return len(shrink(prepared.cluster.session, options, unprotected).removals)
+
+
+def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None:
+    """Refuse to name nodes that only seem empty. Manifests may well supply the pods of handwritten nodes."""
+    is_exported = any(
+        node.metadata.uid or node.metadata.resource_version for node in cluster.session.cluster.nodes.objects
+    )
+    for finding in missing_pod_findings(cluster.input) if is_exported or not question.manifests else ():
+        if finding.check.id not in cluster.allowed_caveats:
+            raise UnsupportedError(
+                f"cannot tell which nodes can be removed: {finding.full_message}",
+                hint=f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {finding.check.id}.",
+            )
+
+
+def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
+    """Return the workloads that the removals gather on one node, the largest first."""
+    if not result.drains:
+        return []
+    before = result.simulation.api_state
+    after = result.drains[-1].api_state
+    moved = {before.workload_of(evicted.pod) for removal in result.removals for evicted in removal.evicted_pods}
+    gathered = gathered_on_one_node(before, after, moved)
+    return list(map(str, sorted(gathered, key=lambda key: -len(after.descendant_pods(key)))))
+
+
+def _lost_tolerances(result: ConsolidationResult, present: PresentLosses) -> Iterator[LostTolerance]:
+    """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
+    if not result.removals:
+        return
+    after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
+    for unit in (FailureUnit.ZONES, FailureUnit.NODES):
+        losses_by_workload = present.worsened_in(after, unit)
+        workloads = set(map(str, losses_by_workload))
+        counts = Counter[str]()
+        for losses in losses_by_workload.values():
+            for loss in losses:
+                counts[loss.domain] += pod_count(loss.pods)
+        for domain, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))[:1]:
+            yield LostTolerance("zone" if unit is FailureUnit.ZONES else "node", domain, count, sorted(workloads))

@@ -1,0 +1,1 @@
+"""`preempt`: which pods a pod would preempt."""

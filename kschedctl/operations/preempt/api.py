@@ -1,0 +1,176 @@
+"""The Python API of `preempt`: which pods a pod would preempt, on which node, and what happens to them.
+
+    from kschedctl import Cluster, preempt
+
+    for answer in preempt(Cluster.load("prod.json.gz"), "trainer.yaml"):
+        print(answer.pod.full_name, answer.outcome, answer.nominated_node)
+        for victim in answer.victims:
+            print(victim.full_name, victim.priority, victim.owner)
+
+Each result is a `kschedctl.reports.preempt.model.Preemption`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
+from typing import BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.errors import Place
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.inputs.pod_selection import (
+    PodEvaluationRequest,
+    request_for_existing,
+    requests_for_pending_pods,
+    requests_from_manifests,
+)
+from kschedctl.reports.explain.build import ReportHeader
+from kschedctl.reports.free_capacity.build import current_node_capacities
+from kschedctl.reports.preempt.build import build_preemption_report, invalid_pod_report
+from kschedctl.reports.preempt.model import Preemption
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod, evaluate_resize
+from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis, analyze_preemption
+
+
+def preempt(
+    cluster: Cluster,
+    *paths: str,
+    namespace: str | None = None,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> list[Preemption]:
+    """Evaluate preemption for each pod in the manifests, and one replica of each workload, separately.
+
+    The manifests' other objects are applied first.
+
+    Raises:
+        InputError: The manifests are invalid or contain no pod.
+        InputErrors: There are several such problems.
+        UnsupportedError: The result depends on an unsupported feature.
+    """
+    evaluation_requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    return [evaluate_preemption(request) for request in evaluation_requests]
+
+
+def preempt_existing(cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod") -> Preemption:
+    """Evaluate preemption for a pod in the cluster, or one more replica of a workload.
+
+    A running pod is evaluated as if it were recreated, unless kube-scheduler would evaluate its deferred resize.
+
+    Raises:
+        UsageError: The object was not found, or would create no pod.
+    """
+    return evaluate_preemption(request_for_existing(cluster, name, namespace, kind))
+
+
+def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[Preemption]:
+    """Evaluate preemption for each pending pod separately, in one namespace or in all.
+
+    Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily.
+    """
+    return (evaluate_preemption(request, rooms=False) for request in requests_for_pending_pods(cluster, namespace))
+
+
+def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = None) -> Preemption:
+    """Evaluate preemption for a new or existing pod. `place` is its source location."""
+    return evaluate_preemption(PodEvaluationRequest(cluster, pod, place))
+
+
+def evaluate_preemption(
+    evaluation_request: PodEvaluationRequest, *, rooms: bool = True, with_fixes: bool = False
+) -> Preemption:
+    """Evaluate preemption for one pod.
+
+    `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
+    """
+    report = _with_new_nodes(evaluation_request, rooms=rooms)
+    if report.pod.exists and report.pod.running_on:
+        report = replace(report, past_victims=_past_victims(evaluation_request))
+    is_rejected = report.outcome == "Unschedulable" or (report.verdict == "no" and report.outcome != "Preempts")
+    if is_rejected and not report.resize:
+        from kschedctl.operations.explain.api import explain_request  # only a failure needs it
+
+        limits = DEFAULT_LIMITS if with_fixes else None
+        explanation = explain_request(evaluation_request, limits, with_node_capacities=False)
+        entries = explanation.blocked_workloads
+        report = replace(report, cause=explanation.cause, fixes=explanation.fixes, blocked_workloads=entries)
+    if report.verdict == "no" and not report.blocked_workloads:
+        from kschedctl.operations.preempt.refused_resize import resize_cause
+        from kschedctl.operations.shared.diagnosis import blocked
+
+        settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
+        report = blocked.with_blocked_pod(report, settled, evaluation_request.pod, resize_cause(report))
+    return report
+
+
+def _past_victims(request: PodEvaluationRequest) -> list[str]:
+    """Name the pods that Events show a running pod to have preempted."""
+    from kschedctl.simulation.recorded_evictions import past_evictions  # a new pod has no past
+
+    assert isinstance(request.pod, PodRecord)
+    metadata = request.pod.pod.metadata
+    victims = []
+    for eviction in past_evictions(request.cluster.session.autoscaling.loaded):
+        if eviction.event is None or (preemptor := eviction.event.related) is None:
+            continue
+        if preemptor.uid and metadata.uid:
+            is_preemptor = preemptor.uid == metadata.uid
+        else:
+            is_preemptor = f"{preemptor.namespace}/{preemptor.name}" == request.pod.full_name
+        if is_preemptor:
+            victims.append(eviction.pod.full_name)
+    return victims
+
+
+def _with_new_nodes(request: PodEvaluationRequest, *, rooms: bool) -> Preemption:
+    kueue = request.kueue_decision()
+    if not request.cluster.autoscales or (scale_up := request.simulate_scale_up()) is None:
+        return replace(_preempt(request, with_node_capacities=rooms), kueue=kueue)
+    with scale_up.new_nodes_applied():
+        report = _preempt(request, with_node_capacities=rooms)
+    return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True), kueue=kueue)
+
+
+def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
+    cluster = request.cluster
+    cluster_summary = request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is request.pod), None)
+    decision_context: AbstractContextManager[Decision | AdmissionRejection]
+    if resizing_pod is None:
+        decision_context = evaluate_pod(cluster.session, request.pod, request.gang_candidates)
+    else:
+        decision_context = evaluate_resize(cluster.session, resizing_pod)
+    with decision_context as decision:
+        if isinstance(decision, AdmissionRejection):
+            cluster_summary = cluster.checked(cluster_summary, request.subject(decision))
+            report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
+            return invalid_pod_report(decision, report_header, request.pod_summary(running_on=current_node))
+        analysis = analyze_preemption(cluster.session, decision)
+        caveat_subject = request.subject(decision, list(_all_victims(analysis)), is_resize=resizing_pod is not None)
+        cluster_summary = cluster.checked(cluster_summary, caveat_subject)
+        profile = decision.framework.profile if decision.framework else None
+        report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
+        summary_of_pod = request.pod_summary(priority=decision.pod.priority, running_on=current_node)
+        profile_names = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
+        report = build_preemption_report(analysis, report_header, summary_of_pod, profile_names)
+        return replace(report, rooms=current_node_capacities(decision.cluster)) if with_node_capacities else report
+
+
+def _all_victims(analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
+    """Yield the victims, including those that the replacement pods preempt."""
+    if analysis.is_for_pod_group:
+        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.pdb_charges)
+    unvisited_victims = list(analysis.cascade.victims) if analysis.cascade else []
+    while unvisited_victims:
+        victim = unvisited_victims.pop()
+        unvisited_victims += victim.victims
+        yield victim.pod

@@ -1,0 +1,262 @@
+"""The one sequence that follows a simulation: try other orders, diagnose, apply `--since` and search for fixes.
+
+A command runs its own simulation or search, describes it as a `SimulatedQuestion`, and says how to build its report:
+
+    return answer(prepared, SimulatedQuestion(spec=spec, result=result), build_report)
+
+Only a failure needs the modules that diagnose and fix it, so they are imported when one occurs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import candidate_errors, fix_errors
+from kschedctl.causes.reasons import SHORTAGES
+from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.orders import order_fixes, repeat_question
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+
+if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
+    from kschedctl.causes.base import BlockedWorkload
+    from kschedctl.operations.shared.fixes.questions import Advice, Ask
+    from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+
+ReportT = TypeVar("ReportT", bound=DiagnosedReport)
+
+
+class SimulatedQuestion(Struct, frozen=True, kw_only=True):
+    """What a command has simulated, and how to simulate it again.
+
+    Attributes:
+        spec: The manifests and changes.
+        main: The simulation of `spec` that must succeed, such as a drain.
+        result: The inspected result of `main`. If None, `spec` is simulated when a failure needs it.
+        order_trials: The simulations to repeat in other orders of events, until one of them depends on the order.
+        later_trials: What must succeed after `main` but has failed, such as the loss of a node.
+        find_blocked: Returns the blocked workloads, if they are not simply those of `result`.
+        final_session: The cluster in which those are blocked, if it is not that of `result`.
+        run_inspected: Repeats `main` in another session, for a preview of what node autoscalers would do.
+        ask_again: Runs the whole command with other changes, if it can be repeated.
+        is_answered_by_main: Whether `main` alone decides the answer, so that its trials verify a fix.
+        supplies_nodes: Whether the command chooses new nodes itself, so that only a wrong setting needs a fix.
+        wants_fixes: Whether to search for fixes. By default, a blocked workload or a refused field starts a search.
+    """
+
+    spec: SimulationSpec
+    main: Question = Question()
+    result: SimulationResult | None = None
+    order_trials: Sequence[Question] = ()
+    later_trials: Sequence[Question] = ()
+    find_blocked: Callable[[], Iterable[BlockedWorkload]] | None = None
+    final_session: Session | None = None
+    run_inspected: Callable[[Session], SimulationResult] | None = None
+    ask_again: Callable[[PreparedSimulation], DiagnosedReport] | None = None
+    is_answered_by_main: bool = False
+    supplies_nodes: bool = False
+    wants_fixes: bool | None = None
+
+
+def answer(
+    prepared: PreparedSimulation, question: SimulatedQuestion, build_report: Callable[[RepeatedQuestion], ReportT]
+) -> ReportT:
+    """Return the command's report with its blocked workloads and fixes. `build_report` gets what other orders show."""
+    return DiagnosedQuestion(prepared, question, build_report).with_fixes()
+
+
+class DiagnosedQuestion(Generic[ReportT]):
+    """A report with its blocked workloads. A gate stops here, because its expectations decide what needs a fix.
+
+    Attributes:
+        report: The report, without the results of `--since` and of the search for fixes.
+        scale_up: What the node autoscalers do, or would do, about the pending pods.
+    """
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        question: SimulatedQuestion,
+        build_report: Callable[[RepeatedQuestion], ReportT],
+    ) -> None:
+        self._prepared = prepared
+        self._question = question
+        self.scale_up: ScaleUpOutcome | None = None
+        if question.result is not None:
+            add_causes(question.result, prepared.cluster)  # before a check changes the cluster
+        repeated = self._repeat_in_other_orders()
+        self.report = build_report(repeated)
+        if repeated.changes is not None and question.is_answered_by_main:
+            fixes = order_fixes(repeated, self._result, prepared.release, self.report.verdict)
+            self.report = replace(self.report, fixes=fixes)
+        self._preview_autoscalers()
+        if self.report.verdict == "no":
+            self._list_blocked_workloads()
+
+    @cached_property
+    def _result(self) -> SimulationResult:
+        if self._question.result is not None:
+            return self._question.result
+        return diagnosed_simulation(self._prepared, self._question.spec)
+
+    def _repeat_in_other_orders(self) -> RepeatedQuestion:
+        question = self._question
+        session = self._prepared.cluster.session
+        problem_if_unreachable = ""
+        repeated = RepeatedQuestion()
+        for trial in question.order_trials:
+            known_result = question.result if trial is question.main else None
+            repeated = repeat_question(trial, session, self._prepared.scheduling, question.spec, known_result)
+            problem_if_unreachable = problem_if_unreachable or repeated.problem_if_unreachable
+            if repeated.comparison is not None:
+                break
+        return replace(repeated, problem_if_unreachable=problem_if_unreachable)
+
+    def _preview_autoscalers(self) -> None:
+        run_inspected = self._question.run_inspected
+        if run_inspected is None or not (self._result.pending and self._result.session.has_autoscaler):
+            return
+        from kschedctl.operations.shared.diagnosis.autoscaler_preview import with_autoscaler_preview
+
+        report: Any = self.report  # it lists the pending pods
+        self.report, self.scale_up = with_autoscaler_preview(
+            report, self._result, self._prepared.cluster, run_inspected
+        )
+
+    def _list_blocked_workloads(self) -> None:
+        from kschedctl.operations.shared.diagnosis import blocked
+
+        question = self._question
+        prepared = self._prepared
+        found = list(question.find_blocked() if question.find_blocked else blocked.blocked_in(self._result))
+        cluster = blocked.blocked_cluster(prepared.cluster, question.final_session or self._result, prepared.release)
+        self.report = blocked.with_blocked(self.report, cluster, found)
+
+    def with_fixes(self) -> ReportT:
+        """Return the report with the changes that `--since` blames, and with the fixes."""
+        question = self._question
+        prepared = self._prepared
+        report: Any = self.report  # each kind of report declares its own `cluster` and `fixes`
+        if report.verdict == "no" and prepared.cluster.earlier is not None:
+            from kschedctl.operations.shared.since.search import since_for_simulations
+
+            trials = [question.main, *question.later_trials]
+            since = since_for_simulations(
+                prepared.cluster, trials, prepared.scheduling, question.spec, report.blocked_workloads
+            )
+            report = replace(report, cluster=since.added_to(report.cluster))
+            prepared = replace(prepared, cluster=since.cluster)
+        if self._wants_fixes():
+            from kschedctl.reports.suggest.compat_keys import with_fixes
+
+            with fix_errors():
+                if question.is_answered_by_main or question.ask_again is None:
+                    advice = self._advice(prepared)
+                    report = advice.with_workload_fixes(report, self.scale_up)
+                    fixes = advice.fixes
+                else:
+                    fixes = self._fixes_asked_again(prepared, question.ask_again)
+                report = with_fixes(report, fixes) if fixes else report
+        return self._with_tested_advice(report)
+
+    def _with_tested_advice(self, report: ReportT) -> ReportT:
+        ask_again = self._question.ask_again
+        # The pass of another command has steps of its own, such as the nodes of a plan.
+        shows_advice = report.verdict == "no" or self._question.is_answered_by_main
+        if not (ask_again and shows_advice and report.has_proposals):
+            return report
+        from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
+        from kschedctl.reports.diagnostic.subject import Answer
+
+        prepared = self._prepared
+        trials = AdviceTrials(
+            prepared.cluster, prepared.release, lambda changes: Answer.of(ask_again(prepared.for_trial_of(changes)))
+        )
+        with fix_errors():
+            return trials.run(Answer.of(report)).added_to(report)
+        return report
+
+    def _wants_fixes(self) -> bool:
+        question = self._question
+        if not self._prepared.cluster.options.fixes:
+            return False
+        if question.wants_fixes is not None:
+            return question.wants_fixes
+        causes = [entry.cause.type for entry in self.report.blocked_workloads]
+        if not causes:  # a refused object without pods, such as a PVC, may still name a field to change
+            return any(caveat.blocks and caveat.suggests_changes for caveat in self.report.all_caveats())
+        return any(cause not in SHORTAGES or not question.supplies_nodes for cause in causes)
+
+    def _advice(self, prepared: PreparedSimulation, ask: Ask | None = None) -> Advice:
+        from kschedctl.operations.shared.fixes.questions import Advice
+
+        question = self._question
+        return Advice(
+            prepared, prepared.scheduling, self._result, question.main, later_trials=question.later_trials, ask=ask
+        )
+
+    def _fixes_asked_again(
+        self, prepared: PreparedSimulation, ask_again: Callable[[PreparedSimulation], DiagnosedReport]
+    ) -> list[Fix]:
+        """Return the fixes for the simulations with which the command itself finds no blocked workload."""
+        from kschedctl.advice.question import NO_BETTER, FixOutcome
+
+        asked: list[Sequence[Change]] = []
+
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            if self._question.supplies_nodes and any(isinstance(change, AddNode) for change in changes):
+                return NO_BETTER
+            asked.append(changes)
+            report = ask_again(prepared.for_trial_of(changes))
+            return NO_BETTER if report.blocked_workloads else FixOutcome(is_blocked=report.verdict == "no")
+
+        with candidate_errors():
+            return [fix for fix in self._advice(prepared, ask).fixes if fix.changes in asked]
+        return []
+
+
+def diagnosed_simulation(prepared: PreparedSimulation, spec: SimulationSpec) -> SimulationResult:
+    """Simulate again, to find the causes that a search skips for speed."""
+    cluster = prepared.cluster
+    result = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
+    add_causes(result, cluster)
+    return result
+
+
+def planned_question(
+    prepared: PreparedSimulation, planned: SimulationResult, failed: Sequence[str], survival: FailureTolerance
+) -> SimulatedQuestion:
+    """Describe the inspected simulation of a plan. `failed` are the nodes or zones whose loss it does not survive."""
+    from kschedctl.whatif.risks.disruption import Disruption
+    from kschedctl.whatif.risks.failure_tolerance import FatalFailure
+
+    def find_blocked() -> Iterable[BlockedWorkload]:
+        from kschedctl.operations.shared.diagnosis import blocked
+
+        found = list(blocked.blocked_in(planned))
+        if failed:
+            lost = blocked.blocked_by_loss(prepared.cluster, planned, failed, survival.mode)
+            failure = FatalFailure(tuple(failed), (), nodes=tuple(losses[0].nodes(planned.simulator)))
+            counted = {pod.workload for pod in (survival.fatal_again(failure, planned.simulator) or failure).pending}
+            found += [entry for entry in lost if entry.workload in counted] or lost
+        return blocked.as_unschedulable(found)
+
+    losses = [Disruption.loss_of(failed, planned.api_state, survival.mode)] if failed else []
+    return SimulatedQuestion(
+        spec=planned.spec,
+        result=planned,
+        later_trials=[Question(loss.after_changes) for loss in losses],
+        find_blocked=find_blocked,
+    )

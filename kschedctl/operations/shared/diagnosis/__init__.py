@@ -1,0 +1,1 @@
+"""Find what blocks each workload after a simulation has failed."""

@@ -1,0 +1,132 @@
+"""Put the results of testing a report's advice into that report: add what has passed, and reword what has not."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.fix import Fix
+from kschedctl.objects.phrases import as_sentence, join_sentences, lower_first
+from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.wording import Wording
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat, ChainRoot
+from kschedctl.reports.suggest.compat_keys import with_further_fixes
+
+_Source = TypeVar("_Source", BlockedCause, Caveat)
+_Report = TypeVar("_Report", bound=DiagnosedReport)
+
+_SEE_SETTINGS: Final = "Run this again with -o wide, which lists the settings behind the cause"
+
+
+class AdviceResult(Struct, frozen=True):
+    """A `proposal`, the cause or finding that is its `source`, and the `fix` that its test has given."""
+
+    source: BlockedCause | Caveat
+    proposal: Proposal
+    fix: Fix
+
+    @property
+    def passes(self) -> bool:
+        """Whether the changes remove that problem without leading to another."""
+        return self.fix.removes_cause
+
+    @property
+    def obstacle(self) -> Wording | None:
+        """The other problem, with its own advice. Without one, changes that fail have had no effect."""
+        return self.fix.obstacle if self.fix.obstacle and self.fix.obstacle.reason else None
+
+    def concerns(self, source: BlockedCause | Caveat) -> bool:
+        """Return whether a cause or finding gives this advice. A cause may repeat the words of a finding."""
+        is_restated = isinstance(source, Caveat) and reason_of(source) == reason_of(self.source)
+        return is_restated or self.proposal in source.proposals
+
+
+class AdviceResults(Struct, frozen=True):
+    """The results for one question."""
+
+    results: Sequence[AdviceResult] = ()
+
+    @property
+    def fixes(self) -> list[Fix]:
+        """The proposals that have become fixes."""
+        return [result.fix for result in self.results if result.passes and not result.proposal.is_test_only]
+
+    def only_failures(self) -> AdviceResults:
+        """Return the results of the proposals that lead to another problem."""
+        return AdviceResults([result for result in self.results if result.obstacle])
+
+    def added_to(self, report: _Report) -> _Report:
+        """Return a report on one cluster with the new fixes and the revised advice."""
+        return with_further_fixes(self.revised_report(report), self.fixes) if self.results else report
+
+    def revised_report(self, report: _Report) -> _Report:
+        """Return a report on one cluster with the revised advice."""
+        fields: Any = report  # Each kind of report declares its own `cluster`.
+        summary = replace(fields.cluster, caveats=[self.revised(caveat) for caveat in report.all_caveats()])
+        return replace(report, cluster=summary, blocked_workloads=self.revised_entries(report.blocked_workloads))
+
+    def revised_entries(self, entries: Sequence[Blocked]) -> list[Blocked]:
+        """Return blocked workloads with the revised advice."""
+        return [
+            replace(entry, cause=self.revised(entry.cause), root=self.revised_root(entry.root)) for entry in entries
+        ]
+
+    def revised_root(self, root: ChainRoot | None) -> ChainRoot | None:
+        """Return the end of a chain, if there is one, with the revised advice."""
+        if root is None or root.cause is None:
+            return root
+        cause = self.revised(root.cause)
+        return replace(root, cause=cause, next_step=cause.next_step)
+
+    def revised(self, source: _Source) -> _Source:
+        """Return a cause or a finding with the advice that the tests support."""
+        # A workaround is cut from the advice first, since a failure of the rest adds to what is left.
+        for result in sorted(self.results, key=lambda result: not result.proposal.is_workaround):
+            if result.concerns(source):
+                source = _revised(source, result)
+        return source
+
+
+def reason_of(source: BlockedCause | Caveat) -> str:
+    """Return what a cause or a finding says in a headline."""
+    return source.reason or (source.message if isinstance(source, Caveat) else source.text)
+
+
+def _revised(source: _Source, result: AdviceResult) -> _Source:
+    proposal = result.proposal
+    if result.passes and proposal.is_test_only:
+        is_as_tested = isinstance(source, BlockedCause) and source.next_step.startswith(proposal.instruction)
+        return replace(source, next_step_tested=True) if is_as_tested else source
+    if proposal.is_workaround:  # It is now either a fix, or known to fail.
+        return replace(source, next_step=proposal.other_advice, alternative="")
+    if result.passes:
+        return replace(source, alternative=source.alternative or proposal.other_advice)
+    return _after_failure(source, proposal, result.obstacle)
+
+
+def _after_failure(source: _Source, proposal: Proposal, obstacle: Wording | None) -> _Source:
+    """Say how a proposal has failed. Advise the other way if there is one, or else what the proposal needs first."""
+    change = lower_first(proposal.instruction)
+    commands: Sequence[str] = ()
+    if obstacle is None:
+        outcome = f"In a test, it did not help to {change}."
+        sentences = [proposal.other_advice or _SEE_SETTINGS]
+    elif proposal.other_advice or proposal.prerequisite:
+        outcome = f"In a test, it was not enough to {change}. {as_sentence(obstacle.reason)}"
+        sentences = [proposal.other_advice]
+        if not proposal.other_advice:
+            sentences = [f"{proposal.prerequisite}, and then make that edit", proposal.consequence]
+    else:
+        outcome = f"A test found a second problem behind this one. {as_sentence(obstacle.reason)}"
+        commands = obstacle.commands
+        sentences = [obstacle.advice or "Resolve the second problem first"]
+        if proposal.is_repair:  # The advice in words may guess at the precondition that is now known.
+            sentences += [f"Then {change}", proposal.consequence]
+        else:
+            sentences.append(f"Then {lower_first(source.next_step)}")
+    next_step = join_sentences(*sentences).removesuffix(".")
+    return replace(source, failed_test=outcome, next_step=next_step, commands=list(commands))

@@ -1,0 +1,197 @@
+"""Test the advice that a report is about to give in words, by asking the user's question again with its changes.
+
+This follows the search for fixes, and covers what is left without one. For example, a release fits with a memory
+request of `512m`, which was probably meant to be `512Mi`. If it also fits with `512Mi`, that edit becomes a fix. If it
+does not, the report says so, and first asks for what the pod then lacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.advice.definitions import change_target
+from kschedctl.advice.question import NO_BETTER, FixOutcome
+from kschedctl.advice.sources.proposal_steps import step_of_proposal
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.wording import Wording
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.fixes.advice_results import AdviceResult, AdviceResults, reason_of
+from kschedctl.operations.shared.fixes.questions import definitions_of, tested_advice
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.diagnostic.findings import ranked_doubts
+from kschedctl.reports.diagnostic.subject import Answer, predicted_state
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+_MAX_TESTED: Final = 3
+"""Each test costs as much as the question, and the default view has the advice of only the first problem."""
+_MAX_ALTERNATIVES: Final = 2
+
+
+class _Problem(Struct, frozen=True):
+    """A cause, a blocker or a doubt, with the workloads that it blocks and the proposals that can be tested."""
+
+    source: BlockedCause | Caveat
+    clause: str
+    workloads: frozenset[NamedObject]
+    proposals: Sequence[Proposal]
+
+    def is_like(self, earlier: _Problem) -> bool:
+        """Return whether it is an `earlier` problem, whose figures may have changed."""
+        has_same_workloads = bool(self.workloads) and self.workloads <= earlier.workloads
+        return self.source.code == earlier.source.code and (has_same_workloads or self.clause == earlier.clause)
+
+
+class AdviceTrials(Struct, frozen=True):
+    """Tests the advice for one question. `ask_with` answers it with further changes, and searches for no fixes."""
+
+    cluster: Cluster
+    release: ManifestSet
+    ask_with: Callable[[Sequence[Change]], Answer]
+
+    def run(self, answer: Answer) -> AdviceResults:
+        """Test the proposals that none of an answer's fixes has made unnecessary."""
+        if not self.cluster.can_ask_again:
+            return AdviceResults()
+        failures = _failures(answer)
+        results = []
+        for problem, proposals in islice(_untested(answer), _MAX_TESTED):
+            others = [failure for failure in failures if failure != problem]
+            results += self._results(proposals[:_MAX_ALTERNATIVES], problem, others)
+        return AdviceResults(results)
+
+    def _results(
+        self, proposals: Sequence[Proposal], problem: _Problem, others: Sequence[_Problem]
+    ) -> list[AdviceResult]:
+        """Return the results of the proposals that pass, or else of the first that is known to fail."""
+        definitions = definitions_of(self.cluster, self.release)
+        steps = []
+        proposal_by_changes = {}
+        for proposal in proposals:
+            if (step := step_of_proposal(proposal, definitions)) and definitions.can_make(step.changes):
+                steps.append(step)
+                proposal_by_changes[repr(list(map(definitions.as_sent, step.changes)))] = proposal
+
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            after = self.ask_with(changes)
+            proposal = proposal_by_changes[repr(changes)]
+            is_still_refused = any(
+                caveat.stage == "apply" and proposal in caveat.proposals for caveat in after.caveats
+            )
+            if is_still_refused and not any(map(definitions.file_of, filter(None, map(change_target, changes)))):
+                return NO_BETTER  # a fix edits a manifest, but only follows a change, whose request stays refused
+            outcome = _outcome(after, proposal, problem, others)
+            return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
+
+        blocked = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in problem.workloads]
+        fixes = tested_advice(tuple(steps), definitions, ask, blocked)
+        results = [AdviceResult(problem.source, proposal_by_changes[repr(fix.changes)], fix) for fix in fixes]
+        return [result for result in results if result.passes] or results[:1]
+
+
+def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Sequence[_Problem]) -> FixOutcome:
+    """Return what the answer `after` a proposal shows about its problem. The `others` were there before."""
+    remaining = _failures(after)
+    unexplained = [failure for failure in remaining if not any(map(failure.is_like, others))]
+    no_effect = replace(NO_BETTER, obstacle=Wording(""))
+    for failure in unexplained:
+        source = failure.source
+        if reason_of(source) != reason_of(problem.source) and proposal not in source.proposals:
+            return replace(NO_BETTER, obstacle=_as_obstacle(failure, after.caveats))
+    if unexplained:  # A problem with other proposals than before may be partly solved.
+        return no_effect if any(proposal in failure.source.proposals for failure in unexplained) else NO_BETTER
+    if any(problem.workloads & failure.workloads or not problem.workloads for failure in remaining):
+        # The report names that other problem already. A repair is still needed, but a workaround gains nothing.
+        return no_effect if proposal.is_workaround and problem.workloads else NO_BETTER
+
+    doubts = ranked_doubts(after.caveats)
+    if not (after.simulated == "yes" or remaining) or _keeps_doubt(problem.source, doubts):
+        return NO_BETTER
+    has_race = any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts)
+    return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race)
+
+
+def has_untested_advice(answer: Answer) -> bool:
+    """Return whether `AdviceTrials` has anything to test."""
+    return any(_untested(answer))
+
+
+def _untested(answer: Answer) -> Iterator[tuple[_Problem, list[Proposal]]]:
+    """Yield each problem with alternative proposals that a screen would show. A workaround follows any other fix."""
+    problems = _failures(answer)
+    if answer.simulated == "yes" and not (problems or answer.fixes):
+        problems = [_of_finding(doubt) for doubt in ranked_doubts(answer.caveats)[:1]]
+    for problem in problems:
+        is_fixed = any(_replaces_advice(fix, problem) for fix in answer.shown_fixes)
+        proposed = (proposal for proposal in problem.proposals if not _is_among(proposal, answer.fixes))
+        for proposals in grouped(proposed, lambda proposal: proposal.is_workaround):
+            if proposals[0].is_workaround or not is_fixed:
+                yield problem, proposals
+
+
+def _is_among(proposal: Proposal, fixes: Sequence[FixReport]) -> bool:
+    """Return whether the search has found a fix for the same fields."""
+    changes = (change for fix in fixes for change in fix.changes)
+    fixed = {(change.object, operation["path"]) for change in changes for operation in change.patch}
+    fields = {(patch.object, operation["path"]) for patch in proposal.patches for operation in patch.patch}
+    return bool(fields) and fields <= fixed
+
+
+def _replaces_advice(fix: FixReport, problem: _Problem) -> bool:
+    if fix.is_complete or not problem.workloads.isdisjoint(fix.helps):
+        return True
+    return fix.follows_proposal and not problem.workloads
+
+
+def _as_obstacle(problem: _Problem, caveats: Sequence[Caveat]) -> Wording:
+    """Word a problem that a proposal leads to. If a blocker refuses that change, advise how to keep the change."""
+    source = problem.source
+    refusals = (caveat for caveat in caveats if caveat.stage == "apply" and reason_of(caveat) == reason_of(source))
+    advice = next((caveat.alternative for caveat in refusals if not caveat.proposals), "") or source.next_step
+    return Wording(problem.clause, advice=advice, commands=tuple(source.commands))
+
+
+def _keeps_doubt(source: BlockedCause | Caveat, doubts: Sequence[Caveat]) -> bool:
+    if not (isinstance(source, Caveat) and source.is_open):
+        return False
+    return any((doubt.code, doubt.objects) == (source.code, source.objects) for doubt in doubts)
+
+
+def _failures(answer: Answer) -> list[_Problem]:
+    """Return what makes an answer no: the causes of its blocked workloads, and the blockers that none states."""
+
+    def advice_key(entry: Blocked) -> object:
+        cause = entry.leading_cause
+        return repr(cause.proposals) if cause.proposals else entry.workload
+
+    causes = [_of_workloads(entries) for entries in grouped(answer.blocked, advice_key)]
+    stated_reasons = {reason_of(cause.source) for cause in causes}
+    blockers = (caveat for caveat in answer.caveats if caveat.blocks and reason_of(caveat) not in stated_reasons)
+    return [*causes, *map(_of_finding, blockers)]
+
+
+def _of_workloads(entries: Sequence[Blocked]) -> _Problem:
+    """Return the problem of workloads that have the same advice."""
+    first = min(entries, key=lambda entry: entry.root is not None)
+    root = first.root
+    cause = first.leading_cause
+    subject = Blocked(workload=root.workload, stage=root.stage, cause=cause) if root else first
+    clause = reason_of(cause) if cause.names_workload else f"{predicted_state(subject)}: {reason_of(cause)}"
+    proposals = cause.proposals if root is None or root.is_simulated else []
+    return _Problem(cause, clause, frozenset(entry.workload for entry in entries), proposals)
+
+
+def _of_finding(finding: Caveat) -> _Problem:
+    workloads = frozenset(map(named_workload, finding.workloads if finding.blocks else ()))
+    return _Problem(finding, reason_of(finding), workloads, finding.proposals)

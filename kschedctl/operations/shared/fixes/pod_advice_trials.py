@@ -1,0 +1,79 @@
+"""Test the advice of `explain`. Its changes must get the workload all its pods, and not only the evaluated one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.advice.question import TrialInputs
+from kschedctl.advice.trials import trial_options
+from kschedctl.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.diagnosis import blocked
+from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials, has_untested_advice
+from kschedctl.operations.shared.fixes.asked_pods import AskedPods, has_gated_manifest
+from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
+from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
+from kschedctl.operations.shared.inputs.prepared import head_of
+from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.diagnostic.subject import Answer
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.simulate import simulate
+from kschedctl.workloads import WorkloadKey
+
+
+def with_tested_advice(
+    report: Explanation, cluster: Cluster, requests: Sequence[PodEvaluationRequest] = ()
+) -> Explanation:
+    """Test the advice of the report on some `requests`, or on the pods that a workload of the cluster lacks."""
+    answer = Answer.of(report, report.pod_fixes or report.fixes)
+    if not (cluster.can_ask_again and has_untested_advice(answer)):
+        return report
+    entries = report.blocked_workloads
+    workloads = [] if requests else [entry.workload for entry in entries]
+    workloads += (link.waits_for for entry in entries if entry.root for link in entry.root.links)
+    with candidate_errors():
+        asked = AskedPods(
+            cluster, requests, [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in workloads]
+        )
+        if asked.is_too_large:
+            return report
+        unchanged = _answer_with(asked, ())
+        trials = AdviceTrials(cluster, asked.release, partial(_answer_with, asked))
+        if _is_reproduced(answer, unchanged):
+            return trials.run(answer).added_to(report)
+        if unchanged.simulated == "yes":  # A simulation can still show that the advice leads to a new problem.
+            return trials.run(answer).only_failures().added_to(report)
+    return report
+
+
+def _is_reproduced(answer: Answer, simulated: Answer) -> bool:
+    """Return whether the simulation has the report's problems. Otherwise, it cannot show that they are gone."""
+    codes = {caveat.code for caveat in answer.caveats if caveat.blocks or (caveat.is_open and caveat.proposals)}
+    has_failures = answer.simulated != "no" or simulated.simulated == "no" or bool(codes)
+    return has_failures and codes <= {caveat.code for caveat in simulated.caveats}
+
+
+def _answer_with(asked: AskedPods, changes: Sequence[Change]) -> Answer:
+    """Simulate the workloads with some changes. For `explain`, a pod that needs preemption does not fit."""
+    cluster = asked.cluster
+    inputs = TrialInputs(cluster.session, asked.spec(cluster.records.store), asked.release)
+    inputs = inputs.with_changes(changes, asked.applies, cluster.pod_templates)
+    options = replace(trial_options(cluster.options), preemption=False)
+    result = simulate(inputs.session, options, inputs.spec, inspector=inspector(cluster, head_of(cluster)))
+    add_causes(result, cluster)
+    caveats = [*cluster.summary.caveats, *cluster.caveats(SettledCluster(cluster.input, result, inputs.release))]
+    found = (entry for entry in blocked.blocked_in(result) if entry.workload in asked.workloads)
+    entries = blocked_workloads(
+        blocked.named_by_findings(found, caveats, caveats), blocked.blocked_cluster(cluster, result, inputs.release)
+    )
+    return Answer(
+        simulated="no" if asked.simulation.problem(result) or has_gated_manifest(inputs) else "yes",
+        blocked=list(map(blocked_report, entries)),
+        caveats=caveats,
+    )

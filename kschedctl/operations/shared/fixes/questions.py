@@ -1,0 +1,417 @@
+"""Put the questions of commands to the search for fixes. Those about single pods are in `pod_questions`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.fix import Fix
+from kschedctl.advice.fix_admission import FixAdmission
+from kschedctl.advice.question import (
+    NO_BETTER,
+    STILL_FAILS,
+    FailedSimulation,
+    FixOutcome,
+    PodToFix,
+    TrialInputs,
+    TrialQuestion,
+)
+from kschedctl.advice.search.loop import find_fixes
+from kschedctl.advice.search.proof import FixQuestion, pdb_fix, without_repeated_changes
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.advice.sources.pdb_steps import pdb_trials
+from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
+from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
+from kschedctl.causes.steps.step import Steps, changes_of
+from kschedctl.errors import UsageError
+from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.mismatch import Mismatch
+from kschedctl.objects.proposal import Proposal
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.fixes.blocked_pods import blocked_at_end, with_autoscaler_step
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.blocked_by import blocked_by_caveat
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.pending_inspection import cause_of_pod
+from kschedctl.reports.suggest.compat_keys import with_fixes, with_pod_fixes
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes
+from kschedctl.whatif.changes.targets import find_nodes_to_drain
+from kschedctl.whatif.orders import OrderComparison, Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+ReportT = TypeVar("ReportT", "Simulation", "Drain")
+Ask = Callable[[Sequence[Change]], FixOutcome]
+FailureFinder = Callable[[SimulationResult, TrialInputs], FixOutcome]
+
+_ONE_FIX: Final = SearchLimits(max_fixes=1)
+_MAX_WORKLOADS: Final = 5
+_MAX_WORKLOADS_IF_LARGE: Final = 2
+_MAX_SMALL_CLUSTER_NODES: Final = 1000
+_MAX_PODS_FOR_SEVERAL: Final = 2000
+_CYCLES_FOR_WORKLOADS: Final = 2000
+_CYCLES_IF_FIXED: Final = 200
+"""With a complete fix for the question, those for single workloads appear only in JSON."""
+
+
+def trial_question(
+    cluster: Cluster,
+    release: ManifestSet,
+    options: SchedulingOptions,
+    first: SimulationResult,
+    main: Question,
+    find_failures: FailureFinder,
+    base: ManifestSet | None = None,
+    counts_blocker: Callable[[Caveat], bool] = lambda _: True,
+) -> TrialQuestion:
+    """Describe a question whose `main` simulation gave `first`, which was inspected. See `Advice` for the rest."""
+    admission = FixAdmission(cluster.session, release, first.api_state, cluster.pod_templates)
+    definitions = Definitions(release, first.api_state.loaded, base, admission)
+    blocked_pods = dict[WorkloadKey, PodToFix | None]()
+
+    def blocked_pod(result: SimulationResult, pod: TrackedPod, has_trials: bool) -> PodToFix | None:
+        if pod.workload not in blocked_pods:
+            blocked_pods[pod.workload] = blocked_at_end(cluster, definitions, result, pod, has_trials=has_trials)
+        return blocked_pods[pod.workload]
+
+    def proposals_of_blockers(result: SimulationResult, inputs: TrialInputs) -> list[list[Proposal]]:
+        caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
+        return [caveat.proposals for caveat in caveats if caveat.blocks and counts_blocker(caveat)]
+
+    first_pods = {pod.workload: pod for pod in reversed(first.pending)}
+    return TrialQuestion(
+        session=cluster.session,
+        options=trial_options(options),
+        spec=replace(first.spec, record_events=False),
+        main=main,
+        definitions=definitions,
+        pod_templates=cluster.pod_templates,
+        find_failures=find_failures,
+        blocked_pod=blocked_pod,
+        proposals_of_blockers=proposals_of_blockers,
+        causes={key: cause for key, pod in first_pods.items() if (cause := cause_of_pod(pod))},
+        closed_nodes=cluster.closed,
+        restorations=cluster.restorations,
+        mismatches={pod.workload: _mismatches(pod) for pod in reversed(first.unscheduled)},
+    )
+
+
+def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
+    cause = cause_of_pod(pod) or pod.reason
+    return cause.mismatches if cause else ()
+
+
+def failures_of_checks(
+    caveats: Iterable[Caveat], result: SimulationResult | None = None, *, is_blocked: bool = False
+) -> FixOutcome:
+    """Return what still fails after a simulation that succeeds, given the findings about it."""
+    blockers = [caveat for caveat in caveats if caveat.blocks]
+    has_drain = result is not None and any(isinstance(change, DrainNodes) for change in result.spec.changes)
+    if has_drain and any(blocker.code == DRAIN_BLOCKED_BY_PDB.id for blocker in blockers):
+        return FixOutcome([FailedSimulation(Question(_drain_as_pdbs_allow))])
+    refused = {
+        WorkloadKey.parse(title): blocked_by_caveat(blocker).reason
+        for blocker in reversed(blockers)
+        if blocker.stage and blocker.suggests_changes
+        for title in blocker.workloads
+    }
+    return FixOutcome(is_blocked=is_blocked or bool(blockers), refused=refused)
+
+
+def _drain_as_pdbs_allow(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
+    """Carry out the `DrainNodes` changes as `drain` does. They bypass PDBs, and so do not show what would help."""
+    targets = [change.nodes for change in spec.changes if isinstance(change, DrainNodes)]
+    changes = [change for change in spec.changes if not isinstance(change, DrainNodes)]
+    spec = replace(spec, changes=changes)
+    cluster = changed_cluster(session, options, spec)
+    nodes: list[str] = []
+    for target in targets:
+        with suppress(UsageError):  # a later change removes these nodes
+            nodes += (node.name for node in find_nodes_to_drain(cluster, target))
+    return Disruption(DisruptionKind.DRAIN, tuple(dict.fromkeys(nodes))).after_changes(session, options, spec)
+
+
+def definitions_of(cluster: Cluster, release: ManifestSet | None = None) -> Definitions:
+    """Return where the objects of a cluster and a release are defined."""
+    release = ManifestSet() if release is None else release
+    admission = FixAdmission(cluster.session, release, pod_templates=cluster.pod_templates)
+    return Definitions(release, cluster.records.store, admission=admission)
+
+
+def fixes_from_trials(trials: Trials, ask: Ask | None = None) -> list[Fix]:
+    """Return the fixes for all that fails in some trials. `ask` is needed if the command does more than they do."""
+    definitions = trials.question.definitions
+    return find_fixes(
+        FixQuestion(definitions=definitions, ask=ask or trials.ask, outcome=trials.outcome(()), trials=trials)
+    )
+
+
+def fixes_among(
+    options: Sequence[Sequence[Steps]],
+    definitions: Definitions,
+    ask: Ask,
+    blocked: Iterable[WorkloadKey] = (),
+    scope: FixScope = "question",
+) -> list[Fix]:
+    """Return the best fix for failures that bring their own steps. `options` has the alternatives for each failure."""
+    admitted = [[steps for steps in own if not definitions.refuses(changes_of(steps))] for own in options]
+    outcome = replace(NO_BETTER, options=admitted, remaining=frozenset(blocked))
+    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome, scope=scope), _ONE_FIX)
+
+
+def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, blocked: Iterable[WorkloadKey]) -> list[Fix]:
+    """Return those of some alternative steps that pass, or else those that have failed, each with its obstacle."""
+    outcome = replace(NO_BETTER, options=[[(step,) for step in steps]], remaining=frozenset(blocked))
+    # The advice is given in any case, so the user must learn if it loses data.
+    limits = SearchLimits(allow_disruptive=True)
+    return find_fixes(FixQuestion(definitions=definitions, ask=ask, outcome=outcome), limits)
+
+
+def fix_for_all_parts(fixes: Sequence[Fix], ask: Ask) -> Fix | None:
+    """Return one fix from those for separate failures, such as scenarios, with only the steps that it needs."""
+    parts = without_repeated_changes(fixes)
+    if not parts or parts[0].definitions is None:
+        return None
+    # The nodes that make up for a zone usually make up for one node too.
+    largest = max(reversed(parts), key=_added_nodes)
+    selections = [[part for part in parts if not _added_nodes(part) or part is largest], parts]
+    options = [tuple(step for part in selection for step in part.steps) for selection in selections]
+    helped = frozenset(key for fix in fixes for key in fix.helps)
+    all_changes = [change for part in parts for change in part.changes]
+
+    def ask_for_all(changes: Sequence[Change]) -> FixOutcome:
+        outcome = ask(changes)
+        return outcome if outcome.passes or changes == all_changes else NO_BETTER
+
+    outcome = replace(NO_BETTER, options=[options], remaining=helped)
+    question = FixQuestion(definitions=parts[0].definitions, ask=ask_for_all, outcome=outcome, parts=parts)
+    return next(iter(find_fixes(question, _ONE_FIX)), None)
+
+
+def _added_nodes(fix: Fix) -> int:
+    """Return how many nodes a fix adds, or 0 if it also does something else."""
+    counts = [change.count for change in fix.changes if isinstance(change, AddNode)]
+    return sum(counts) if len(counts) == len(fix.changes) else 0
+
+
+def fix_for_all_orders(
+    comparison: OrderComparison,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult,
+) -> Fix | None:
+    """Return a fix for a question that fails in some orders of events, if one works in all orders tried."""
+    main = comparison.question
+    release = ManifestSet(tuple(spec.manifests))
+    admission = FixAdmission(first.session, release, first.api_state)
+    definitions = Definitions(release, first.api_state.loaded, admission=admission)
+    simulations = TrialQuestion(
+        session=session,
+        options=replace(trial_options(options), orders=len(comparison.orders)),
+        spec=replace(spec, record_events=False, measures_slack=True),
+        main=main,
+        definitions=definitions,
+        find_failures=lambda result, _: FixOutcome(is_blocked=bool(main.problem(result))),
+    )
+    trials = Trials(simulations, len(first.tasks), first)
+    simulation = FailedSimulation(main, lambda pod: not pod.was_pending, own_problem=main.problem)
+    question = FixQuestion(
+        definitions=definitions,
+        ask=trials.ask,
+        outcome=FixOutcome([trials.in_order(simulation, comparison.failure)]),
+        trials=trials,
+        source_kinds={FixKind.STORAGE_CLASS, *NODE_KINDS},  # The other orders show that the workloads can run.
+        scope="result",
+    )
+    return next((fix for fix in find_fixes(question, _ONE_FIX) if fix.is_complete and not fix.depends_on_order), None)
+
+
+class Advice:
+    """The fixes for a question, and for its single workloads and PDBs. They share one search.
+
+    Args:
+        prepared: The cluster and the release.
+        options: The scheduler options.
+        first: The inspected result of `main`.
+        main: The simulation that the command runs first.
+        find_failures: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
+        find_failures_cycles: The scheduling cycles that `find_failures` takes.
+        base: The base revision of the release.
+        later_trials: What the default `find_failures` also requires to succeed, such as the loss of a node.
+        counts_blocker: Selects the blockers that a fix must remove, and whose proposals are therefore tested.
+        ask: Runs the command with further changes, if it does more than `main` and `find_failures`.
+    """
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        options: SchedulingOptions,
+        first: SimulationResult,
+        main: Question,
+        find_failures: FailureFinder | None = None,
+        find_failures_cycles: int = 0,
+        base: ManifestSet | None = None,
+        later_trials: Sequence[Question] = (),
+        counts_blocker: Callable[[Caveat], bool] = lambda _: True,
+        ask: Ask | None = None,
+    ) -> None:
+        self._later_simulations = [FailedSimulation(trial) for trial in later_trials]
+        self._prepared = prepared
+        self._first = first
+        self._main_simulation = FailedSimulation(main)
+        cluster = prepared.cluster
+        question = trial_question(
+            cluster, prepared.release, options, first, main, find_failures or self._find_failures, base, counts_blocker
+        )
+        self._trials = Trials(replace(question, find_failures_cycles=find_failures_cycles), len(first.tasks), first)
+        # A replay has its own order of events, and extenders would get new calls.
+        self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None
+        self._trials.allow(MAX_CYCLES if self._can_ask else 0)
+        self.beyond_edits = frozenset[WorkloadKey]()
+        """The workloads for which a failed check offered steps, none of which made the question pass."""
+        self.fixes = self._for_question(ask)
+        self._best = next(iter(self.fixes), None)
+
+    def _find_failures(self, result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
+        if not result.succeeds:
+            return FixOutcome([self._main_simulation])
+        for simulation in self._later_simulations:
+            if simulation.problem(simulation.question.run(inputs.session, self._trials.question.options, inputs.spec)):
+                return FixOutcome([simulation])
+        cluster = self._prepared.cluster
+        settled = replace(self._prepared, release=inputs.release).settled(result)
+        return failures_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
+
+    @best_effort
+    def _for_question(self, ask: Ask | None) -> list[Fix]:
+        trials = self._trials
+        if trials.question.find_failures_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
+            return []
+        outcome = trials.outcome(())
+        if not outcome.options:
+            return fixes_from_trials(trials, ask)
+
+        def ask_with_options(changes: Sequence[Change]) -> FixOutcome:
+            after = trials.ask(changes) if trials.runs_left else NO_BETTER
+            return after if after.passes else replace(NO_BETTER, remaining=after.remaining)
+
+        fixes = fixes_among(outcome.options, trials.question.definitions, ask_with_options, outcome.remaining)
+        # With several failures, the trials do not show which of them has no working option.
+        if not fixes and len(outcome.options) == 1 and outcome.options[0] and trials.runs_left:
+            self.beyond_edits = outcome.remaining
+        return fixes
+
+    @best_effort
+    def _for_pdbs(self) -> list[Fix]:
+        """Return the fixes for the PDBs that block the drain."""
+        self._trials.allow(MAX_CYCLES if self._can_ask else 0)
+        failures = self._trials.failures([self._main_simulation])
+        return [pdb_fix(trial, failures.definitions) for trial in pdb_trials(self._trials, failures) if trial.nodes]
+
+    def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
+        """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
+        if isinstance(report, Drain):
+            report = with_fixes(report, self._for_pdbs(), "pdb_fixes", "suggestions")
+        cycles = _CYCLES_IF_FIXED if self._best and self._best.is_complete else _CYCLES_FOR_WORKLOADS
+        self._trials.allow(cycles if self._can_ask else 0)
+        first = self._first
+        pending = {pod.name: pod for pod in self._first.tasks if pod.pending}
+        is_large = first.session.cluster.nodes.count > _MAX_SMALL_CLUSTER_NODES
+        count = (
+            1 if len(first.tasks) > _MAX_PODS_FOR_SEVERAL else _MAX_WORKLOADS_IF_LARGE if is_large else _MAX_WORKLOADS
+        )
+        searches = iter(range(count))
+        gangs = {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())}
+
+        def fixes_for(pods: Sequence[TrackedPod]) -> list[Fix]:
+            return self._for_workload(pods, scale_up) if pods and next(searches, None) is not None else []
+
+        groups = [
+            with_pod_fixes(group, fixes_for([gangs[group.name]]))
+            if group.exists and not group.satisfied and group.name in gangs
+            else group
+            for group in report.groups
+        ]
+        by_position = {
+            index: fixes_for(pods)
+            for index, group in sorted(enumerate(report.pending), key=lambda pair: pair[1].already_pending)
+            if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
+        }
+        groups_of_pending = [with_pod_fixes(group, by_position.get(i, [])) for i, group in enumerate(report.pending)]
+        return _with_details(replace(report, pending=groups_of_pending, groups=groups))
+
+    def _is_alone(self, pod: TrackedPod) -> bool:
+        is_unschedulable = pod.outcome is Outcome.UNSCHEDULABLE and pod.record is not None
+        return is_unschedulable and not (pod.record and waits_for_group(self._first.session, pod.record))
+
+    @best_effort
+    def _for_workload(self, pods: Sequence[TrackedPod], scale_up: ScaleUpOutcome | None) -> list[Fix]:
+        question = self._trials.question
+        if (blocked := question.blocked_pod(self._first, pods[0], self._trials.runs_left >= MIN_RUNS)) is None:
+            return []
+        blocked = replace(blocked, represents_identical_bare_pods=blocked.workload.kind == "Pod" and len(pods) > 1)
+        cause = cause_of_pod(pods[0])
+        unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
+        if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
+            unwanted |= {FixKind.NEW_NODE}
+        is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
+        key = blocked.workload
+        own_pods = FailedSimulation(
+            question.main,
+            lambda pod: pod.workload == key,
+            own_problem=lambda result: "blocked" if key in result.affected_workloads else "",
+        )
+
+        def ask(changes: Sequence[Change]) -> FixOutcome:
+            return FixOutcome() if is_open and self._trials.ask(changes).passes else STILL_FAILS
+
+        for_workload = FixQuestion(
+            definitions=question.definitions,
+            ask=ask,
+            outcome=FixOutcome([own_pods], remaining=frozenset([key])),
+            trials=self._trials,
+            pod=with_autoscaler_step(blocked, scale_up, question.session),
+            # The search for the whole question has tried the other sources.
+            source_kinds=(FixKind.REVERT, FixKind.UNDO, FixKind.POOL_LIMIT) if blocked.pod_trial else (),
+            ruled_out=unwanted,
+        )
+        fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]
+        self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
+        return fixes
+
+
+def _with_details(report: ReportT) -> ReportT:
+    """Repeat the fixes of pending pods in their explanations, if the report has those."""
+    if not isinstance(report, Simulation) or not any(pod.detail for pod in report.pods):
+        return report
+    groups = {name: group for group in report.pending for name in group.pods if group.fixes}
+    pods = [
+        replace(
+            pod,
+            detail=replace(
+                pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly"
+            ).with_only_savable_fixes(),
+        )
+        if pod.detail and (group := groups.get(f"{pod.namespace}/{pod.name}"))
+        else pod
+        for pod in report.pods
+    ]
+    return replace(report, pods=pods)

@@ -1,0 +1,118 @@
+"""Read manifests, and reject workloads and pod groups that the API server would reject."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, BinaryIO
+
+from msgspec.structs import replace
+
+from kschedctl.admission.pod_groups import new_group_problems
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.errors import InputError, Place
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.simulation.session import admission_context
+from kschedctl.sources.document import raise_all
+from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.whatif.evaluation.candidates import api_version_errors
+from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.manifest_set import ManifestSet
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.changes.changes import Change
+
+
+def read_manifests(
+    cluster: Cluster,
+    paths: Sequence[str],
+    *,
+    namespace: str | None = None,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+    changes: Sequence[Change] = (),
+) -> ManifestSet:
+    """Read manifests for a cluster. An invalid workload or pod group is an error; an invalid pod is a result.
+
+    Args:
+        cluster: The cluster that they will be applied to.
+        paths: As for `sources.load`.
+        namespace: The namespace for objects that have none, as with `kubectl -n`.
+        stdin: The stream to read for the path `-`.
+        observer: Receives warnings about skipped input.
+        changes: The changes that go with them. JSON Patches for their objects are applied here, and a dry run
+            creates the objects that the changes delete.
+
+    Raises:
+        InputError: The manifests are invalid.
+        InputErrors: There are several such problems.
+        UsageError: The target of a priority change is in neither the manifests nor the cluster.
+    """
+    pod_templates = cluster.pod_templates
+    manifests = load_manifests(paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer)
+    if cluster.omissions.supplied_fields:
+        manifests = replace(manifests, objects=tuple(map(cluster.omissions.kept_in, manifests.objects)))
+    if paths and (cluster.patches or changes):
+        from kschedctl.whatif.changes.object_changes import with_patches  # slow to import
+
+        manifests = with_patches(manifests, (*cluster.patches, *changes), pod_templates)
+    raise_all(api_version_errors(manifests))
+    raise_all(list(_invalid_workload_errors(manifests)))
+    manifests = with_referenced_templates(manifests, cluster.objects)
+    if any(map(has_synthesized_template, manifests.objects)):
+        from kschedctl.whatif.operator_context import with_operator_context  # rarely needed
+
+        manifests = with_operator_context(manifests, cluster.objects, pod_templates)
+    if cluster.priorities and paths:
+        from kschedctl.operations.shared.inputs.priority_overrides import with_priority_overrides  # rarely needed
+
+        manifests = with_priority_overrides(manifests, cluster)
+    if cluster.scheduler.gates.enabled("GenericWorkload"):
+        raise_all(list(_invalid_pod_group_errors(manifests, cluster)))
+    if cluster.dry_run_client is not None:
+        from kschedctl.operations.shared.inputs.server_dry_run import with_dry_run
+
+        changes = (*cluster.deletions, *changes)
+        manifests = with_dry_run(manifests, cluster.dry_run_client, cluster.objects, namespace, observer, changes)
+    return manifests
+
+
+def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
+    """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
+    version = cluster.scheduler.version
+    return isinstance(obj, Workload) and bool(unserved_api_error("Workload", obj.api_version, version))
+
+
+def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
+    for obj, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
+        if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
+            from kschedctl.admission.validation.workloads import workload_problems
+
+            for problem in workload_problems(obj):
+                yield _rejection_error(obj, problem, place)
+
+
+def _rejection_error(obj: TopLevel, problem: FieldProblem, place: Place) -> InputError:
+    return InputError(
+        f"the API server would reject {obj.kind} {obj.full_name}: {problem.message}",
+        place=Place(place.file, place.document, place.line, problem.path or None, place.template),
+        hint=problem.hint,
+    )
+
+
+def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
+    located_groups = [
+        (obj, place)
+        for obj, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
+        if isinstance(obj, PodGroup | CompositePodGroup | Workload) and not _uses_other_schema_version(obj, cluster)
+    ]
+    if not located_groups:
+        return
+    context = admission_context([*cluster.objects, *manifest_set.objects], cluster.scheduler.gates)
+    for group_object, place in located_groups:
+        for problem in new_group_problems(group_object, context):
+            yield _rejection_error(group_object, problem, place)

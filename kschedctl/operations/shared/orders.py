@@ -1,0 +1,101 @@
+"""Ask a command's question again in other orders of events, and in the fail mode that was not chosen."""
+
+from __future__ import annotations
+
+from dataclasses import replace as replace_change
+from functools import partial
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.objects.phrases import lower_first
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.model import VerdictName
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import FailDomain
+from kschedctl.whatif.orders import OrderComparison, Question, attempts, can_repeat, compare_orders
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads.manifest_set import ManifestSet
+
+if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
+
+
+def repeat_question(
+    question: Question,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult | None = None,
+) -> RepeatedQuestion:
+    """Return what the repeats show, for the checks.
+
+    `first` is the result in the order of the input, with `measures_slack`. It is simulated if it is needed.
+    """
+    if not can_repeat(session, options, spec):
+        return RepeatedQuestion()
+    run_first = partial(question.run, session, options, replace(spec, measures_slack=True, record_events=False))
+    first = first or (None if question.passed else run_first())
+    comparison = compare_orders(question, session, options, spec, first)
+    repeated = RepeatedQuestion()
+    if comparison is not None:
+        fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first())
+        repeated = next(
+            (RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison)
+        )
+    changes = [
+        replace_change(change, mode=FailMode.UNREACHABLE)
+        if isinstance(change, FailDomain) and change.is_mode_assumed
+        else change
+        for change in spec.changes
+    ]
+    if question.title or changes == list(spec.changes) or (first and question.problem(first)):
+        return repeated
+    (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
+    return replace(repeated, problem_if_unreachable=unreachable.problem)
+
+
+@best_effort
+def _fixes_for_all_orders(
+    comparison: OrderComparison,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult,
+) -> list[tuple[Fix, str]]:
+    """Return at most one fix, with its steps as a clause."""
+    if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
+        return []
+    from kschedctl.operations.shared.fixes.questions import (
+        fix_for_all_orders,  # most questions do not depend on the order
+    )
+    from kschedctl.reports.suggest.build import fix_report
+
+    if (fix := fix_for_all_orders(comparison, session, options, spec, first)) is None:
+        return []
+    steps = fix_report(fix).steps
+    return [(fix, " and ".join(lower_first(step.text) for step in steps))]
+
+
+@best_effort
+def order_fixes(
+    repeated: RepeatedQuestion, first: SimulationResult, release: ManifestSet, verdict: VerdictName
+) -> list[FixReport]:
+    """Report the fix with which a question passes in all orders, if one was found. It does not lift a blocker."""
+    if repeated.changes is None:
+        return []
+    from kschedctl.advice.definitions import Definitions
+    from kschedctl.advice.fix_admission import FixAdmission
+    from kschedctl.advice.question import FixOutcome
+    from kschedctl.advice.search.proof import limited_by
+    from kschedctl.reports.suggest.build import fix_report
+
+    definitions = Definitions(
+        release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
+    )
+    outcome = FixOutcome(is_blocked=verdict == "no" and first.succeeds)
+    return [fix_report(limited_by(replace(repeated.changes, definitions=definitions), outcome))]

@@ -1,0 +1,1 @@
+"""`simulate`: apply manifests and changes, and schedule all pods."""

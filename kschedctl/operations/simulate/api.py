@@ -1,0 +1,240 @@
+"""The Python API of `simulate`: apply manifests and changes, then schedule all pending pods.
+
+    from kschedctl import Cluster, DrainNodes, SimulationQuestion, simulate
+
+    question = SimulationQuestion(manifests=["release/"], changes=[DrainNodes("n4")])
+    answer = simulate(Cluster.load("prod.json.gz"), question)
+    for workload in answer.workloads:
+        print(workload.title, workload.placed, "of", workload.wanted)
+
+The result is a `kschedctl.reports.simulate.model.Simulation`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import BinaryIO
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.objects.meta import TopLevel
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.shared.answer import DiagnosedQuestion, SimulatedQuestion
+from kschedctl.operations.shared.inputs.inspectors import inspector
+from kschedctl.operations.shared.inputs.options import SimulationOptions
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, head_of
+from kschedctl.operations.simulate.rollout_notes import spread_notes, together_caveats
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.simulate.build import simulation_report
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.summaries import with_caveats
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.scheduler.arrivals import load_arrivals
+from kschedctl.simulation.scheduler.replay import ReplaySettings
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import simulate as run_plan
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume, unfinished_workloads, with_resumed_rollouts
+from kschedctl.workloads.manifest_set import ManifestSet
+
+
+class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `simulate`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        timeline: Include the event log in the report.
+        replay: Queue pods at their creation times, and report how long they wait.
+        arrivals: A file of timed pod arrivals and changes. Implies `replay`.
+        until: When to stop a replay, in seconds. None runs until no events remain.
+        detail: Include each pod's filter results and scores in the report.
+        pruned: Manifests of the previous revision whose live objects the deploy tool deletes.
+        retries_refused: Let controllers retry their refused pods even with `ignore_pending`.
+    """
+
+    timeline: bool = False
+    replay: bool = False
+    arrivals: str | None = None
+    until: float | None = None
+    detail: bool = False
+    pruned: Sequence[TopLevel] = ()
+    retries_refused: bool = False
+
+    def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
+        """Return the scheduler options, with all filter results and scores if the report includes them."""
+        options = super().scheduling(base)
+        return replace(options, every_failure=self.detail, score_single=self.detail, reuse=not self.detail)
+
+
+_DEFAULT_QUESTION = SimulationQuestion()
+
+
+def simulate(
+    cluster: Cluster,
+    question: SimulationQuestion = _DEFAULT_QUESTION,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> Simulation:
+    """Apply manifests and changes to a copy of a cluster, and schedule the new and pending pods.
+
+    Raises:
+        UsageError: The target of a change was not found.
+        InputError: The manifests or cluster objects are invalid.
+    """
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    _, diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=False, repeats=True)
+    report = diagnosis.with_fixes()
+    steps = (step for fix in report.fixes_for_question for step in fix.steps)
+    return replace(report, next_steps=[step.text for step in steps if step.kind == FixKind.ROLLOUT])
+
+
+class SimulationRun(Struct, frozen=True):
+    """A simulation's raw result, its report, and what the autoscalers do about its pending pods."""
+
+    result: SimulationResult
+    report: Simulation
+    scale_up: ScaleUpOutcome | None = None
+
+
+def simulate_with_report(
+    cluster: Cluster,
+    question: SimulationQuestion,
+    manifest_set: ManifestSet,
+    observer: Observer = SILENT,
+    stdin: BinaryIO | None = None,
+    *,
+    will_drain: bool = False,
+    repeats: bool = True,
+) -> SimulationRun:
+    """Like `simulate`, but take loaded manifests, search for no fixes, and also return the raw result.
+
+    Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that. Unset `repeats` if
+    it has another idea of success, and so compares the orders of events itself.
+    """
+    prepared = PreparedSimulation(cluster, question, manifest_set)
+    result, diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=will_drain, repeats=repeats)
+    return SimulationRun(result, diagnosis.report, diagnosis.scale_up)
+
+
+def _diagnose(
+    prepared: PreparedSimulation,
+    question: SimulationQuestion,
+    observer: Observer,
+    stdin: BinaryIO | None,
+    *,
+    will_drain: bool,
+    repeats: bool,
+) -> tuple[SimulationResult, DiagnosedQuestion[Simulation]]:
+    cluster = prepared.cluster
+    options = prepared.scheduling
+    spec = simulation_spec(question, prepared.release, stdin)
+    spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
+    make_inspector = inspector(cluster, prepared.head, detail=question.detail)
+    run = partial(
+        run_plan, cluster.session, options, inspector=make_inspector, inspect_all=question.detail, observer=observer
+    )
+    has_changes = bool(spec.manifests or spec.changes or spec.pruned)
+    if not (has_changes or spec.ignore_pending or spec.single_pass or spec.replay):
+        spec = replace(spec, is_about_present=True, resumed=unfinished_workloads(cluster.records, cluster.session))
+    result = with_resumed_rollouts(run, spec)
+    spec = replace(spec, changes=result.spec.changes)
+    if repeats and not result.succeeds:
+        announce_failure(cluster, observer)
+
+    def build_report(repeated: RepeatedQuestion) -> Simulation:
+        settled_cluster = prepared.settled(result, Effects(drains=will_drain))
+        report = simulation_report(
+            result,
+            prepared.checked(settled_cluster, repeated),
+            changes=prepared.change_texts,
+            rollout=str(question.rollout),
+            locations=prepared.release.workload_locations,
+            detail=question.detail,
+            timeline=question.timeline,
+            unevaluated_pods=list(settled_cluster.unevaluated),
+        )
+        if not result.rollouts:
+            return report
+        uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
+        notes = [*report.notes, *uneven_notes, *background_notes]
+        summary = with_caveats(report.cluster, *together_caveats(cluster, options, spec, result))
+        kinds = report.note_kinds | dict.fromkeys(uneven_notes, "uneven-spread")
+        return replace(report, cluster=summary, notes=notes, note_kinds=kinds, background_notes=background_notes)
+
+    def ask_again(changed: PreparedSimulation) -> Simulation:
+        changed_question = replace(question, changes=changed.options.changes, change_texts=None)
+        return simulate_with_report(changed.cluster, changed_question, changed.release).report
+
+    main = Question(simulate_and_resume)
+    simulated = SimulatedQuestion(
+        spec=spec,
+        main=main,
+        result=result,
+        order_trials=[main] if repeats else [],
+        run_inspected=lambda session: run_plan(session, options, spec),
+        ask_again=None if spec.replay else ask_again,  # The arrivals of a replay may have come from stdin.
+        is_answered_by_main=True,
+        wants_fixes=None if result.succeeds else True,
+    )
+    diagnosis = DiagnosedQuestion(prepared, simulated, build_report)
+    if question.detail and diagnosis.report.verdict == "no":
+        diagnosis.report = _with_blocked_details(diagnosis.report)
+    return result, diagnosis
+
+
+def _with_blocked_details(report: Simulation) -> Simulation:
+    entries = {entry.workload: [entry] for entry in report.blocked_workloads}
+    pods = [
+        replace(pod, detail=replace(pod.detail, blocked_workloads=entries.get(named_workload(pod.workload), [])))
+        if pod.detail
+        else pod
+        for pod in report.pods
+    ]
+    return replace(report, pods=pods)
+
+
+def simulate_without_report(
+    cluster: Cluster, question: SimulationQuestion, manifest_set: ManifestSet
+) -> SimulationResult:
+    """Run a simulation without the cost of building a report."""
+    make_inspector = inspector(cluster, head_of(cluster)) if cluster.gaps else None
+    spec = simulation_spec(question, manifest_set)
+    spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
+    return run_plan(cluster.session, scheduling_options(cluster, question), spec, inspector=make_inspector)
+
+
+def simulation_spec(
+    question: SimulationQuestion, manifest_set: ManifestSet, stdin: BinaryIO | None = None
+) -> SimulationSpec:
+    """Convert the options to a `SimulationSpec`.
+
+    Raises:
+        InputError: The arrivals file is invalid.
+    """
+    return question.plan(
+        (*manifest_set.objects, *manifest_set.restarted),
+        release=manifest_set,
+        pruned=question.pruned,
+        retries_refused=question.retries_refused,
+        replay=_replay_settings(question, stdin),
+        record_events=question.timeline,
+    )
+
+
+def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
+    """Return the scheduler options for a simulation."""
+    return question.scheduling(cluster.options)
+
+
+def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:
+    if not question.replay and question.arrivals is None:
+        return None
+    arrivals = () if question.arrivals is None else load_arrivals(question.arrivals, stdin)
+    return ReplaySettings(arrivals, question.until)

@@ -1,0 +1,128 @@
+"""Notes on unevenly spread rollouts, with fixes that are verified by another simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.findings.checks.placement import REPLICAS_END_TOGETHER
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.summaries import caveat_of
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.whatif.pod_distribution import bound_pods
+from kschedctl.whatif.rollout_spread import (
+    SpreadAfterRollout,
+    can_count_per_revision,
+    newly_together,
+    spreads_after_rollout,
+    violated_spreads,
+)
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+_MAX_PODS_TO_RESIMULATE: Final = 500
+"""A larger release is not simulated again to verify a fix for a few of its workloads."""
+
+
+def rollout_notes(
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
+) -> list[str]:
+    """Return notes on the result `simulation_result` of simulating `spec`."""
+    uneven_notes, background_notes = spread_notes(cluster, options, spec, simulation_result)
+    return [*uneven_notes, *background_notes]
+
+
+def spread_notes(
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
+) -> tuple[list[str], list[str]]:
+    """Describe the rollouts that end unevenly spread, and those that could."""
+    spreads = spreads_after_rollout(simulation_result.session, simulation_result.tasks, simulation_result.rollouts)
+    violated = [spread for spread in spreads if spread.is_violated]
+    return (
+        list(_uneven_spread_notes(cluster, options, spec, simulation_result, violated)),
+        list(_cross_revision_notes(simulation_result, spreads)),
+    )
+
+
+def together_caveats(
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+) -> Iterator[Caveat]:
+    """Yield a note for each rollout that leaves replicas together which were apart."""
+    if not (together := newly_together(result.api_state, result.rollouts)):
+        return
+    from kschedctl.causes.placement.wording import located_in  # few rollouts end that way
+
+    steps = {}
+    if cluster.options.fixes and len(result.tasks) <= _MAX_PODS_TO_RESIMULATE:
+        from kschedctl.operations.simulate.spread_fixes import spreading_steps
+
+        steps = spreading_steps(
+            cluster, options, spec, result, lambda trial: newly_together(trial.api_state, trial.rollouts)
+        )
+    places = spec.release.workload_locations if spec.release else {}
+    for key, distribution in together.items():
+        count = distribution.counts[distribution.fullest]
+        place = located_in(distribution.topology_key, distribution.fullest)
+        message = f"the rollout leaves {'both' if count == 2 else f'all {count:,}'} pods of {key.full_name} {place}"
+        evidence = ["They run apart now."]
+        step = ""
+        if key in steps:
+            message += ", because its spread constraint also counts the old pods"
+            step = f"{steps[key].text}. With it, the simulated pods end apart"
+        finding = REPLICAS_END_TOGETHER.finding(
+            message, [key], place=places.get(key), evidence=evidence, next_step=step
+        )
+        caveat = caveat_of(finding, cluster.allowed_caveats)
+        # The headline is for a workload that has asked to be spread.
+        yield caveat if distribution.rule else replace(caveat, summary="")
+
+
+def _uneven_spread_notes(
+    cluster: Cluster,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    result: SimulationResult,
+    violated: Sequence[SpreadAfterRollout],
+) -> list[str]:
+    steps = {}
+    is_follow_up = len(result.tasks) > _MAX_PODS_TO_RESIMULATE and spec.replay is None
+    if violated and cluster.options.fixes:
+        from kschedctl.operations.simulate.spread_fixes import spreading_steps  # few rollouts end that way
+
+        steps = spreading_steps(cluster, options, spec, result, _skewed_workloads, is_follow_up=is_follow_up)
+    proof = "verified as a follow-up rollout" if is_follow_up else "verified"
+    return [
+        f"{spread.workload} ends unevenly spread over {spread.topology_key}: "
+        f"{', '.join(map(str, spread.domain_counts))} pods (skew "
+        f"{spread.skew}, maxSkew {spread.max_skew}), because old pods were counted during the rollout"
+        + (f". {steps[spread.workload].text} ({proof})" if spread.workload in steps else "")
+        for spread in violated
+    ]
+
+
+def _skewed_workloads(result: SimulationResult) -> set[WorkloadKey]:
+    return {spread.workload for spread in violated_spreads(result.session, result.tasks, result.rollouts)}
+
+
+def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
+    """Warn about constraints that this rollout satisfies only because of its deletion order."""
+    rolling_workloads = {rollout.workload for rollout in result.rollouts if rollout.steps > 1}
+    for spread in spreads:
+        if spread.workload not in rolling_workloads or spread.is_violated or spread.is_per_revision:
+            continue
+        if any(
+            can_count_per_revision(result.api_state, spread.workload, constraint)
+            for pod in bound_pods(result.api_state, spread.workload)[:1]
+            for constraint in pod.spec.topology_spread_constraints
+            if constraint.topology_key == spread.topology_key
+        ):
+            yield (
+                f"{spread.workload}: its spread over {spread.topology_key} also counts old pods, so a "
+                f"rollout can end uneven. This one ends with {', '.join(map(str, spread.domain_counts))} "
+                f"(skew {spread.skew}, maxSkew "
+                f"{spread.max_skew}). No change is needed now; to prevent it, set matchLabelKeys: [{HASH_LABEL}]"
+            )

@@ -1,0 +1,1 @@
+"""`sweep`: run a grid of scenarios."""

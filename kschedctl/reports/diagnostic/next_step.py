@@ -1,0 +1,169 @@
+"""Show a fix as a next step."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.kinds import Approach, FixKind, Trait, has_trait
+from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.reports.command_target import with_context
+from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.fixes import FixReport, ManifestEdit, RemedyChange, without_kind
+from kschedctl.reports.layout.diagnostic import NextStep, ShownEdit, StepAction
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+
+_CREATION: Final = re.compile(r"(printf .* \| )?kubectl create (?!--raw)[^&]*")
+_PIPES: Final = ("/dev/", "/proc/")
+_ASSUMPTIONS: Final = {
+    FixKind.NODE_REPAIR: "the node recovers",
+    FixKind.GATE: "the gate is removed",
+    FixKind.DEVICE_PLUGIN: "a node has the hardware",
+    FixKind.NODE_AGENT: "its pods then set up the nodes",
+    FixKind.NEW_CLASS: "the new StorageClass can provision volumes",
+    FixKind.NEW_NODE: "the pool creates such nodes",
+    FixKind.POOL_LIMIT: "the new nodes launch",
+    FixKind.AUTOSCALE: "the new nodes launch",
+}
+
+
+def step_of_fix(fix: FixReport) -> NextStep:
+    """Return the instructions of a fix with the commands and edits that were tested."""
+    actions = [_action(step) for step in fix.steps]
+    limits = list(proof_limits(fix))
+    if fix.kinds == [FixKind.UNCORDON]:
+        # An alternative is shown without its price, but no test shows whether maintenance is over.
+        limits[:0] = [sentence for action in actions for sentence in action.price]
+    return NextStep(
+        actions or [StepAction(fix.text)],
+        proof_label(fix),
+        limits,
+        is_disruptive=bool(fix.losses),
+        is_withheld=fix.destroys_data,
+        approach=next(map(Approach.of, fix.kinds), None),
+    )
+
+
+def proof_label(fix: FixReport) -> str:
+    """Say in a few words how far a fix is tested, and with which option if the question lacks that."""
+    return f"{_test_extent(fix)} with --autoscale" if fix.implies_autoscale else _test_extent(fix)
+
+
+def _test_extent(fix: FixReport) -> str:
+    if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
+        return "partly tested"
+    if fix.proof == "partial" and fix.removes_cause and not fix.remaining:
+        return f"tested for {short_name(fix.helps[0])}" if len(fix.helps) == 1 else "tested for this cause"
+    return "tested for one pod" if fix.proof == "one-pod" else "tested"
+
+
+def proof_limits(fix: FixReport) -> Iterator[str]:
+    """Yield what the test of a fix leaves open."""
+    if fix.may_be_refused:
+        yield "An admission policy or webhook may refuse the change."
+    elif fix.proof == "assumed" or _assumes_repair(fix):
+        yield from _assumptions(fix)
+    if fix.remaining and fix.scope != "workload":
+        yield f"That does not help {format_names(list(map(without_kind, fix.remaining)), 2)}."
+    elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):
+        yield "That solves only a part of the problem."
+    if fix.depends_on_order or fix.proof == "some-orders":
+        yield "It can fail if the pods are scheduled in another order."
+
+
+def _assumptions(fix: FixReport) -> Iterator[str]:
+    if assumptions := [assumption for kind, assumption in _ASSUMPTIONS.items() if kind in fix.kinds]:
+        yield f"The test assumes that {assumptions[0]}."
+    else:
+        yield "The test assumes that the new pods start."
+
+
+def _assumes_repair(fix: FixReport) -> bool:
+    return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
+
+
+def _action(step: RemedyChange) -> StepAction:
+    commands = step.further_commands if step.edits else step.commands
+    shown_edits = list(map(_shown_edit, _joined_edits(step.edits)))
+    # One Helm value may set several fields.
+    distinct_edits = [edit for index, edit in enumerate(shown_edits) if edit not in shown_edits[:index]]
+    has_values = any(edit.value for edit in step.edits)
+    return StepAction(step.text, list(_price(step)), commands, distinct_edits if has_values else shown_edits)
+
+
+def _order_of_work(commands: Sequence[str]) -> str:
+    """An object must exist before a manifest refers to it. Other commands act on what the manifest has changed."""
+    if not _CREATION.fullmatch(commands[0]):
+        return "Apply the edited manifest before you run the command."
+    if all(map(_CREATION.fullmatch, commands)):
+        return "Run kubectl create before you apply the edited manifest."
+    return "Run kubectl create, then apply the edited manifest, and then run the rest."
+
+
+def _price(step: RemedyChange) -> Iterator[str]:
+    if step.consequence:
+        yield as_sentence(step.consequence)
+    if step.further_commands:
+        yield _order_of_work([with_context(command, None) for command in step.further_commands])
+    yield from _helm_sentences([edit for edit in step.edits if edit.template])
+    if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):
+        yield 'Below, "..." stands for the value in your file.'
+    if any(edit.is_shared for edit in step.edits):
+        yield "A YAML anchor shares this value, so copy it before you edit it."
+
+
+def _helm_sentences(edits: Sequence[ManifestEdit]) -> Iterator[str]:
+    """Say where to edit rendered fields. Helm silently ignores their paths in a values file."""
+    values = [edit.value for edit in edits if edit.value]
+    if names := [value.key if value.added else f"{value.key} ({value.file}:{value.line})" for value in values]:
+        yield f"In the Helm values, edit {format_names(list(dict.fromkeys(names)))}."
+    if any(values.count(value) < value.uses for value in values):
+        yield "That also changes other fields, which was not tested."
+    if len(values) < len(edits):
+        yield "The Helm values may use other keys than the rendered manifest, so check the template."
+
+
+def _joined_edits(edits: Sequence[ManifestEdit]) -> list[ManifestEdit]:
+    """Show the new values of neighboring fields under one location."""
+    joined: list[ManifestEdit] = []
+    for edit in edits:
+        if joined and _continues(joined[-1], edit):
+            first = joined.pop()
+            edit = replace(
+                first, last_line=edit.last_line, removed=first.removed + edit.removed, added=first.added + edit.added
+            )
+        joined.append(edit)
+    return joined
+
+
+def _continues(first: ManifestEdit, second: ManifestEdit) -> bool:
+    if (first.object, first.parent) != (second.object, second.parent) or first.last_line is None:
+        return False
+    if first.value or second.value:
+        return False
+    are_line_for_line = all(len(edit.removed) == len(edit.added) for edit in (first, second))
+    return are_line_for_line and second.line in (first.last_line, first.last_line + 1)
+
+
+def _shown_edit(edit: ManifestEdit) -> ShownEdit:
+    """Name the field and the object too, unless the line alone leads the reader to the place."""
+    if (value := edit.value) and value.added:
+        return ShownEdit(f"{value.file}:{value.line}", value.removed, value.added)
+    is_generated = edit.file == "stdin" or edit.file.startswith((KUSTOMIZE_PREFIX, *_PIPES))
+    location = edit.file
+    if edit.line and not edit.file.startswith(KUSTOMIZE_PREFIX):
+        location += f":{edit.line}"
+        if edit.last_line and edit.last_line > edit.line:
+            location += f"-{edit.last_line}"
+    if edit.template:
+        location = f"rendered from {edit.template}" if is_generated else f"{location}, from {edit.template}"
+    needs_path = is_generated or not edit.is_easy_to_find
+    if needs_path and not edit.template:
+        location += f", {edit.object.kind} {edit.object.name}"
+    if edit.parent and (needs_path or not edit.removed):
+        parent = edit.parent.removeprefix("spec.template.spec.")
+        location += f", under {parent}"
+    return ShownEdit(location, edit.removed, edit.added)

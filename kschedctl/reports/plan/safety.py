@@ -1,0 +1,73 @@
+"""What a plan with fewer or other nodes keeps of today's safety, and what the bare minimum would give up."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Annotated, Final
+
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.wording.sentences import join_names
+from kschedctl.workloads import WorkloadKey
+
+SAFE_PLAN_DOC: Final = doc(
+    "The report of --survive today: the cheapest plan with which no node loss does more harm than today. "
+    "Null with --survive or a given count, in a large cluster, if nothing survives a node loss today, "
+    "or if there is no such plan."
+)
+GROWN_SHARE_DOC: Final = doc("The fraction of today's cpu requests whose workloads grew. Null without --grow.")
+
+
+class BareMinimum(ReportObject, frozen=True, kw_only=True):
+    """The cheapest plan if no node has to be spare."""
+
+    nodes: Annotated[int, doc("Number of nodes that the pool then has, or with --shrink, the cluster.")]
+    node_type: Annotated[str, doc("Their type. Empty with --shrink.")] = ""
+    cost: Annotated[float | None, doc("Their hourly cost, if it is known.")]
+    verified: Annotated[bool, doc("False if the count is an estimate from one order of events.")] = True
+    exposed: Annotated[list[NamedObject], doc("Workloads that a node loss can then leave with more pending pods.")]
+
+
+class PlanSafety(ReportObject, frozen=True, kw_only=True):
+    """How a plan compares with today if nodes fail."""
+
+    as_today: Annotated[bool, doc("Whether the plan was required to survive each node loss as well as today.")] = False
+    already_failing: Annotated[
+        list[NamedObject], doc("Workloads that the required failures already leave with pending pods today.")
+    ] = []
+    minimum: Annotated[BareMinimum | None, doc("With `asToday`, a cheaper plan that is less safe, if any.")] = None
+    pinned: Annotated[list[NamedObject], doc("Workloads with pods that --except-pinned would set aside.")] = []
+    failing_pools: Annotated[
+        list[str],
+        doc("Other pools without a spare node today. Workloads that only they can run do not size the plan."),
+    ] = []
+
+
+def named_workloads(keys: Iterable[WorkloadKey]) -> list[NamedObject]:
+    """Return each workload once, as reports name objects."""
+    return [NamedObject(kind=key.kind, namespace=key.namespace, name=key.name) for key in sorted(set(keys))]
+
+
+def workload_names(workloads: Sequence[NamedObject]) -> str:
+    """Name the first of some workloads, and count the others."""
+    return format_names([f"{workload.namespace}/{workload.name}" for workload in workloads], 1)
+
+
+def exposure_text(minimum: BareMinimum) -> str:
+    """Say what the bare minimum gives up."""
+    return f"a node loss can leave {workload_names(minimum.exposed) if minimum.exposed else 'pods'} pending"
+
+
+def safety_sentences(safety: PlanSafety) -> Iterator[str]:
+    """Say what a plan survives, and what fails with or without it."""
+    names = workload_names(safety.already_failing)
+    if pools := safety.failing_pools:
+        outcome = " as well as today" if safety.as_today else ""
+        others = f"pools {join_names(pools)}, which have" if pools[1:] else f"pool {pools[0]}, which has"
+        yield f"The plan survives a node loss{outcome}, except in {others} no spare node today."
+    elif safety.as_today and safety.already_failing:
+        yield f"The plan survives a node loss as well as today (already at risk: {names})."
+    elif safety.as_today:
+        yield "Afterward, all pods still come back from the loss of any one node."
+    elif safety.already_failing:
+        yield f"Such a failure already leaves pods of {names} pending, on nodes that the plan leaves alone."

@@ -1,1 +1,0 @@
-"""The part of a `drain` report that describes a node pool upgrade."""

@@ -1,0 +1,1 @@
+"""The words that several kinds of report share."""
