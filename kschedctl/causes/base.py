@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
@@ -147,8 +148,6 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
         More nodes are a fair answer to a symptom. A fault needs its own repair.
         """
-        from kschedctl.causes.steps.kinds import FixKind  # Only the search for fixes needs the kinds.
-
         if not self.names_fault:
             return False
         if self.fix_order.puts_hint_before_workarounds:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_group_members import GroupMatcher
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
@@ -39,8 +40,6 @@ def nodes_of_failing_groups(session: Session) -> set[str]:
     groups = status.node_groups if status else ()
     if not (failing_groups := {group.name for group in groups if group.backoff}):
         return set()
-    from kschedctl.objects.node_group_members import GroupMatcher  # few clusters have a group in backoff
-
     matcher = GroupMatcher(group.name for group in groups)
     return {node.name for node in session.cluster.nodes.objects if matcher.group_for_node(node) in failing_groups}
 

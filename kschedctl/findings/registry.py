@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from difflib import get_close_matches
 from functools import cache
 from importlib import import_module
 from operator import attrgetter
@@ -155,8 +156,6 @@ def check_caveat_id(caveat_id: str, place: Place | None = None) -> None:
     """
     if caveat_id in all_checks():
         return
-    from difflib import get_close_matches
-
     close_matches = get_close_matches(caveat_id, all_checks(), 1)
     hint = f"Did you mean {close_matches[0]}?" if close_matches else "--strict-caveats prints the id of each caveat."
     if caveat_id in list(BlockCode):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
 
@@ -45,8 +46,6 @@ def suggest_kind(api_version: str, kind: str) -> str | None:
     if not is_upstream_group(api_version):  # an add-on may have similar kinds, so only correct the case
         group_kind_names = (known.kind for known in KINDS if api_version.startswith(f"{known.group}/"))
         return next((name for name in group_kind_names if name != kind and name.lower() == kind.lower()), None)
-    from difflib import get_close_matches
-
     kinds_by_lowercase = {known.kind.lower(): known.kind for known in KINDS if not known.is_add_on} | {"list": "List"}
     alias_match = _BY_NAME.get(kind.lower())
     if kind in kinds_by_lowercase.values() or (alias_match is not None and alias_match.kind == kind):

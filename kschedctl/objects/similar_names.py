@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from difflib import get_close_matches
 from functools import lru_cache
 
 _DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
@@ -15,8 +16,6 @@ def closest_name(name: str, known_names: Collection[str]) -> str | None:
     Names that differ in a number, a model or a one-letter part (`data-1`, `m5.large`, `team-a`) are different
     things rather than typos.
     """
-    from difflib import get_close_matches  # only a failure needs it
-
     if name in known_names:
         return None
     distinguishing_parts = _DISTINGUISHING_PARTS.findall(name.lower())

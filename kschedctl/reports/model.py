@@ -9,6 +9,7 @@ from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import Place
 from kschedctl.findings.finding import ChangeableAnswer, Prominence
+from kschedctl.findings.registry import prominence_of
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
@@ -145,8 +146,6 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
         """Where a screen shows it, as its check defines."""
         if self.weight == "blocker":
             return Prominence.NORMAL  # Blockers always lead, and some have no check to look for.
-        from kschedctl.findings.registry import prominence_of  # A saved report without notes needs no check.
-
         return prominence_of(self.code)
 
     @property

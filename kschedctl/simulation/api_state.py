@@ -32,6 +32,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions.feature_gates import FeatureGates
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, resolve_storage_class, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
 from kschedctl.simulation.session import Session
@@ -439,8 +440,6 @@ class ApiState(Store):
             return False
         if is_ready(pod):
             return True
-        from kschedctl.simulation.pod_start import StartRule  # a healthy cluster does not need it
-
         session = self._configured_session  # changes are applied before the simulation has its own
         return session is not None and StartRule(session).becomes_ready(pod)
 
@@ -448,8 +447,6 @@ class ApiState(Store):
         """Assume that a new pod becomes ready, unless the other pods of its revision all failed to."""
         if self.session is None or not self.session.unready_revisions:
             return True
-        from kschedctl.simulation.pod_start import StartRule  # a healthy cluster does not need it
-
         return StartRule(self.session).revision_works(pod)
 
     def assign(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:

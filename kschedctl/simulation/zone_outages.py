@@ -10,6 +10,7 @@ from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import UNREACHABLE_TAINT, ZONE
+from kschedctl.simulation.records import loaded_records
 
 _USUAL_REGISTRATION: Final = 300
 """The seconds after which a node that has not joined counts as a sign of an outage."""
@@ -41,8 +42,6 @@ def zones_down_in(loaded: LoadedCluster) -> set[str]:
 
 
 def _late_claims(loaded: LoadedCluster) -> Iterable[NodeClaim]:
-    from kschedctl.simulation.records import loaded_records  # a cluster without a dead node needs none
-
     records = loaded_records(loaded)
     for claim in records.store.all(NodeClaim):
         if not claim.status.node_name and records.is_older(_USUAL_REGISTRATION, claim.metadata.creation_timestamp):

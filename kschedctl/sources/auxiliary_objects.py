@@ -25,6 +25,7 @@ from kschedctl.objects.workload_autoscalers import (
     VerticalPodAutoscaler,
     VpaContainerPolicy,
 )
+from kschedctl.sources.cluster_autoscaler import with_parsed_data
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
@@ -45,8 +46,6 @@ def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
     Raises:
         SchemaMismatchError: The object is malformed.
     """
-    from kschedctl.sources.cluster_autoscaler import with_parsed_data
-
     if kind.type is HorizontalPodAutoscaler:
         from kschedctl.sources.hpa_versions import with_v2_metrics
 

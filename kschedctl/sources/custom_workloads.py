@@ -20,13 +20,16 @@ from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.kueue import QUEUE_LABEL
 from kschedctl.products.queue_integrations import queue_integration
+from kschedctl.sources.document import load_document, raise_all
 from kschedctl.sources.embedded_template import EmbeddedTemplate, parse_pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.registry import OPERATORS
 from kschedctl.sources.operators.row_values import value_problems
 from kschedctl.sources.operators.rows import KindRows
+from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.sources.untyped_data import value_at
+from kschedctl.sources.yaml import read_yaml
 
 _HEADER_HINT = "Start the file with apiVersion: kschedctl.dev/v1alpha1 and kind: PodTemplates."
 _WHOLE_TEMPLATE_KEYS = frozenset({"each", "template", "replicas", "name", "called"})
@@ -120,8 +123,6 @@ def _matching_parts(raw_resource: Mapping[str, Any], rule: PodTemplateRule) -> I
 @cache
 def built_in_rules() -> PodTemplates:
     """Return the rules for the custom resources that are supported by default."""
-    from kschedctl.sources.yaml import read_yaml
-
     rules_json = files("kschedctl.sources").joinpath("custom_workloads.json").read_text("utf-8")
     sources_by_kind = {
         **_parse_rules(json.loads(rules_json)),
@@ -143,9 +144,6 @@ def load_pod_templates(path: str) -> PodTemplates:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    from kschedctl.sources.document import load_document, raise_all
-    from kschedctl.sources.schema_validation import schema_errors
-
     document = load_document(path)
     raise_all(list(schema_errors(document, "PodTemplates", pod_templates_schema(), _HEADER_HINT)))
     problems = value_problems(document.data["kinds"], ("kinds",))
@@ -155,8 +153,6 @@ def load_pod_templates(path: str) -> PodTemplates:
 
 def pod_templates_schema() -> dict[str, Any]:
     """Return the JSON Schema of a PodTemplates file."""
-    from kschedctl.sources.schema_validation import packaged_schema
-
     return packaged_schema("kschedctl.sources", "pod_templates.schema.json")
 
 

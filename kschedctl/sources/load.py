@@ -24,6 +24,7 @@ from kschedctl.sources.missing_kinds import NOT_COLLECTED
 from kschedctl.sources.object_collector import ObjectCollector
 from kschedctl.sources.provenance import ManifestDocument, Provenance, SkippedObject, select_documents
 from kschedctl.sources.snapshot import Header as SnapshotHeader
+from kschedctl.sources.stored_kinds import unstored_kinds
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
@@ -86,8 +87,6 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         """Kinds that a snapshot's writer did not store and that no input has objects of."""
         if not self.headers:
             return frozenset()
-        from kschedctl.sources.stored_kinds import unstored_kinds
-
         unstored_types = frozenset(type_ for header in self.headers for type_ in unstored_kinds(header))
         return unstored_types and unstored_types - set(map(type, self.objects))
 

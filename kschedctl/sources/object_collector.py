@@ -43,6 +43,7 @@ from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.quantities import quantity_message
 from kschedctl.sources.shared_parts import SharedParts, SharedSpecs
 from kschedctl.sources.snapshot import is_snapshot
+from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode, describe
 
 UNUSED_EVIDENCE = "routine, superseded or malformed Events, Leases and CRDs"
@@ -105,7 +106,6 @@ class ObjectCollector(CollectedObjects):
     def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
         """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
         from kschedctl.sources.snapshot_reader import read_snapshot
-        from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
         try:
             snapshot = read_snapshot(json_text)

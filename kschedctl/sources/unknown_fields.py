@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
 from functools import cache
 from typing import Any, Final
 
@@ -142,8 +143,6 @@ def _unknown_field_hint(field_name: str, ancestors: tuple[tuple[_Type, FieldPath
 
 
 def _closest_field_name(field_name: str, known_fields: Mapping[str, _Field], cutoff: float) -> str | None:
-    from difflib import get_close_matches
-
     names_by_lowercase = {known_name.lower(): known_name for known_name in known_fields}
     close_matches = get_close_matches(field_name.lower(), names_by_lowercase, n=1, cutoff=cutoff)
     return names_by_lowercase[close_matches[0]] if close_matches else None

@@ -6,6 +6,8 @@ dates and no base-60 numbers, `1e3` is a number, and a number that does not fit 
 
 from __future__ import annotations
 
+import base64
+import ctypes
 import math
 import re
 from collections.abc import Callable
@@ -145,8 +147,6 @@ def _single_precision(scalar_value: float) -> str:
         return ".nan"
     if math.isinf(scalar_value):
         return ".inf" if scalar_value > 0 else "-.inf"
-    import ctypes
-
     float32_value = ctypes.c_float(scalar_value).value
     candidate_texts = (f"{float32_value:.{digits}g}" for digits in _FLOAT32_DIGITS)
     exact_texts = (text for text in candidate_texts if ctypes.c_float(float(text)).value == float32_value)
@@ -154,8 +154,6 @@ def _single_precision(scalar_value: float) -> str:
 
 
 def _decode_binary(scalar_text: str) -> str:
-    import base64
-
     try:
         return base64.b64decode(scalar_text, validate=False).decode(errors="replace")
     except ValueError as error:

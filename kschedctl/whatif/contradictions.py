@@ -45,6 +45,7 @@ from kschedctl.simulation.records import (
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 from kschedctl.whatif.shortfalls import highest_owners, missing_count, model_refusal
 from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
@@ -371,7 +372,6 @@ class Contradictions:
     def _declined_scale_ups(self) -> dict[str, Record]:
         """For each pool that the simulation would grow for a pending pod, the autoscaler's refusal."""
         from kschedctl.simulation.outdated_refusals import is_outdated_refusal
-        from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 
         records_by_pool: dict[str, Record] = {}
         simulated_classes = set[int]()

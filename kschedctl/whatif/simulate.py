@@ -28,6 +28,7 @@ from kschedctl.simulation.controllers.stateful_set import WaitingReplicaControll
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.records import Records
 from kschedctl.simulation.replicas import resume_controller
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
@@ -394,7 +395,6 @@ def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:
     }
     if not changed_keys:
         return
-    from kschedctl.simulation.records import Records
     from kschedctl.whatif.shortfalls import refused_workloads
 
     namespaces = {key.name if key.kind == "Namespace" else key.namespace for key in changed_keys}

@@ -126,7 +126,7 @@ def test_explain_imports_nothing_that_it_does_not_use(module):
         ("kueue", set()),
         (
             "causes",
-            {"base", "naming", "reasons", "resources", "resources.request_parts", "suspect"}
+            {"base", "naming", "reasons", "resources", "resources.request_parts", "steps.suspect"}
             | {"steps", "steps.costs", "steps.edits", "steps.kinds", "steps.step"},
         ),
         ("advice", {"best_effort", "fix", "search_limits"}),

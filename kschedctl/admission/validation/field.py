@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from difflib import get_close_matches
 from functools import reduce
 from typing import Any, Final
 
@@ -133,8 +134,6 @@ class Field(Struct):
 
     def _edits_to_choose(self, choices: Sequence[str]) -> tuple[FieldEdit, ...]:
         """Return the edit that corrects a misspelled choice, or else one for each choice if there are very few."""
-        from difflib import get_close_matches  # only an invalid manifest needs it
-
         choice_by_lowercase = {choice.lower(): choice for choice in choices if choice}
         if closest := get_close_matches(self.text.lower(), choice_by_lowercase, n=1, cutoff=_MIN_SIMILARITY):
             return (self.edit_to(choice_by_lowercase[closest[0]]),)

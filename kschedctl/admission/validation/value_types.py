@@ -7,6 +7,7 @@ derives it from the API's schema. A field or kind that it lacks may be that of a
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -61,8 +62,6 @@ def _misspelled(
             if name in fields:
                 yield from _misspelled(member, fields[name], (*path, name))
             elif not str(name).startswith("kschedctl"):
-                from difflib import get_close_matches
-
                 names = {known.lower(): known for known in fields}
                 for match in get_close_matches(str(name).lower(), names, 1, _TYPO_CUTOFF):
                     yield (*path, name), names[match]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from difflib import get_close_matches
 from typing import Final
 
 from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
@@ -113,8 +114,6 @@ class RuntimeClassAdmission(AdmissionPlugin):
 
 
 def _missing_class(problem: FieldProblem, rule: str, key: WorkloadKey, names: Iterable[str]) -> RuleViolation:
-    from difflib import get_close_matches
-
     own_names = sorted(name for name in names if not name.startswith("system-"))
     closest = next(iter(get_close_matches(key.name, own_names, 1, 0.5)), "")
     return RuleViolation.of(problem, rule=rule, culprit=key, closest_name=closest, is_invalid=True)

@@ -13,6 +13,7 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import KnownCluster
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import is_known_namespaced
+from kschedctl.objects.similar_names import closest_name
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
@@ -54,8 +55,6 @@ class NamespaceLifecycle(AdmissionPlugin):
                 settings=(setting_of(key, "metadata", "deletionTimestamp"),),
             )
         elif namespace is None and self._is_missing(name):
-            from kschedctl.objects.similar_names import closest_name  # only a refusal needs it
-
             known_names = [known.name for known in self.state.objects.all(Namespace).values()]
             yield RuleViolation(
                 "",

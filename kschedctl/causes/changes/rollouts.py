@@ -33,8 +33,13 @@ from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.deployment import resolve_fenceposts
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
+from kschedctl.whatif.stalled_rollouts import rollout_ends
 from kschedctl.workloads import Workload, WorkloadKey, replica_count
 from kschedctl.workloads.job import expand_cron_job
 from kschedctl.workloads.replica_sets import expand_deployment, is_same_template
@@ -177,10 +182,6 @@ def old_template(facts: PodFacts) -> BlockCause | None:
 
 def _replacement_steps(rival: PodRecord, facts: PodFacts) -> Iterator[CandidateStep]:
     """Yield the step that replaces the pending pod and a running `rival`, unless a PDB protects the rival."""
-    from kschedctl.simulation.api_state import ApiState  # Few causes need the PDBs.
-    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-    from kschedctl.whatif.changes.changes import Delete
-
     # A deletion bypasses the PDB, so its trial would pass.
     budgets = DisruptionBudgets(ApiState.of_cache(facts.session.cluster))
     if rival.pod.source is None or budgets.request_eviction(rival.pod.source):
@@ -291,8 +292,6 @@ def _is_rollout_stuck(facts: PodFacts, key: WorkloadKey) -> bool:
     For an existing pod, the rollout is simulated now. For a manifest that updates the workload, the rollout was
     simulated earlier, and old pods remain only if it got stuck.
     """
-    from kschedctl.whatif.stalled_rollouts import rollout_ends  # slow to import
-
     return not rollout_ends(facts.session, key) if _pod_exists(facts) else facts.is_update
 
 
@@ -367,8 +366,6 @@ def without_surge(workload: Reference, max_unavailable: int = 1) -> ObjectPatch:
 
 def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
     """Return a Deployment's maxSurge and maxUnavailable as numbers of pods. Both are None for other kinds."""
-    from kschedctl.simulation.controllers.deployment import resolve_fenceposts  # `explain` needs no other controller
-
     if not isinstance(workload, Deployment):
         return None, None
     replicas = replica_count(workload) or 0

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import titles
+from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
@@ -111,8 +112,6 @@ def _waits_for(facts: PodFacts, key: WorkloadKey, spec: PodSpec) -> bool:
 
 def _cycle_breakers(facts: PodFacts) -> Iterator[CandidateStep]:
     """Yield the candidates that let the pending pod start first. The other side's rule still brings both together."""
-    from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity  # few pods are in a cycle
-
     consequence = "It can then start first, and the other pods still follow it."
     for step in preferred_affinity(facts.pod.pod.source) if facts.pod.pod.source else ():
         yield replace(step, risk=Risk.TRADE_OFF, consequence=consequence)

@@ -30,6 +30,8 @@ from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
 from kschedctl.simulation.records import Record, created_after, loaded_records
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.own_pools import is_own_node_pool
 
 _MAX_QUOTE_LENGTH: Final = 200
@@ -61,9 +63,6 @@ class LaunchesIntoDeadZone(BlockCause, frozen=True, kw_only=True):
 
     def candidates(self) -> Iterator[CandidateStep]:
         """See `BlockCause.candidates`."""
-        from kschedctl.whatif.changes.changes import Delete  # a diagnosis without fixes needs no changes
-        from kschedctl.whatif.changes.object_changes import JsonPatch
-
         exclusion = {"key": ZONE, "operator": "NotIn", "values": [self.launch.zone]}
         operation = add_with_parents(to_document(self.pool), exclusion, *self.field.split("."), "-")
         yield CandidateStep(

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -35,10 +35,8 @@ from kschedctl.scheduler.framework.runtime import PreFilterPhase
 from kschedctl.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.own_nodes import OwnNodes, own_nodes
 from kschedctl.workloads import Ownership, WorkloadKey
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.own_nodes import OwnNodes
 
 _UNSCHEDULABLE_PLUGIN = NodeUnschedulable.spec.name
 _TAINT_PLUGIN = TaintToleration.spec.name
@@ -95,8 +93,6 @@ class FixContext:
     @cached_property
     def own(self) -> OwnNodes:
         """The nodes that the pod is meant for."""
-        from kschedctl.whatif.own_nodes import own_nodes  # a pod that fits does not need it
-
         return own_nodes(self.record.pod, self.nodes, self.cluster.objects.find)
 
     @cached_property

@@ -10,6 +10,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.simulation.records import Records
 from kschedctl.simulation.stages import Stage
 
 CONTROL_PLANE_STALLED = register(
@@ -30,7 +31,6 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
     if session.cluster.looked_at is None:
         return
     from kschedctl.simulation.control_plane import controller_manager_stall, has_built_in_controller, scheduler_stall
-    from kschedctl.simulation.records import Records
 
     records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
     pods = {

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from kschedctl.admission.object_quota import ObjectUsage
+from kschedctl.apiserver.apply_method import ApplyMethods
 from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.findings.checks.admission import APPLY_REJECTED
 from kschedctl.findings.finding import Finding, Weight, blocker_if
@@ -22,7 +22,7 @@ from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option, Phase
-from kschedctl.simulation.controllers.release import ReleaseController, waits_for_consumer
+from kschedctl.simulation.controllers.release import PAUSED, ReleaseController, waits_for_consumer
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
@@ -30,9 +30,6 @@ from kschedctl.workloads.job import IdleReason
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import pod_template, setting_of, user_facing_key
-
-if TYPE_CHECKING:
-    from kschedctl.apiserver.apply_method import ApplyMethods
 
 HOOKS_NOT_PHASED = register(
     "hooks-not-phased",
@@ -109,8 +106,6 @@ def _release(settled: SettledCluster) -> Release:
 
 
 def _methods(settled: SettledCluster) -> ApplyMethods:
-    from kschedctl.apiserver.apply_method import ApplyMethods  # few releases need it here
-
     return ApplyMethods(_manifests(settled), settled.cached(_release))
 
 
@@ -151,8 +146,6 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     """Report what keeps a step from ever ending, if no pending pod shows that failure."""
     for controller in _controllers(settled):
         if controller.stall and (reason := controller.blocker):
-            from kschedctl.simulation.controllers.release import PAUSED
-
             assert reason.blocker is not None
             assert reason.wording is not None
             field = {PAUSED: "paused", IdleReason.SUSPENDED: "suspend"}.get(controller.stall, "")

@@ -11,6 +11,7 @@ from kschedctl.findings.subjects import Disruptions, DrainedNodes
 from kschedctl.findings.wording import listed, titles_of
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import workload_key
@@ -45,8 +46,6 @@ def budgets_of_drainable_pods(disruptions: Disruptions) -> Iterator[Finding]:
 
 def unknown_scales(api_state: ApiState, pods: Iterable[Pod]) -> Iterator[Finding]:
     """Report the PDBs of evicted pods whose owner may have no scale subresource."""
-    from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource
-
     budgets = DisruptionBudgets(api_state)
     owner_kind_by_pdb = {}
     for pod in pods:

@@ -20,11 +20,15 @@ from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.pod_controllers import is_simulated_key
+from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.whatif.orders import describe_unscheduled
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.replica_bounds import scale_target_key
+from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 from kschedctl.workloads.workload import pod_template
@@ -34,7 +38,6 @@ if TYPE_CHECKING:
     from kschedctl.simulation.simulator import Simulator
     from kschedctl.simulation.tracked_pod import TrackedPod
     from kschedctl.whatif.simulate import SimulationResult
-    from kschedctl.workloads.replica_bounds import ReplicaBounds
 
 LATER_PODS_PENDING = register(
     "later-pods-pending",
@@ -62,8 +65,6 @@ _MAX_TRIAL_PODS: Final = 5000
 @runs_on(SettledCluster)
 def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     """Start each dormant workload of the manifests in a fork, and report what stops its pods."""
-    from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-
     result = settled.result
     api_state = result.api_state
     simulator = result.simulator
@@ -101,9 +102,6 @@ def _targets_of_raised_schedules(api_state: ApiState) -> Iterator[WorkloadKey]:
 @runs_on(SettledCluster)
 def deferred_updates(settled: SettledCluster) -> Iterator[Finding]:
     """Replace the pods that a changed template leaves running, all in one fork, and report what stops the new ones."""
-    from kschedctl.simulation.apply import apply_object
-    from kschedctl.whatif.orders import describe_unscheduled
-
     result = settled.result
     updates = list(_deferred_updates(result)) if result.spec.replay is None else []
     if not updates:
@@ -237,8 +235,6 @@ def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> Seq
 
 @contextmanager
 def _inspected_fork(simulator: Simulator) -> Iterator[Simulator]:
-    from kschedctl.simulation.scheduler.loop import ReportingOptions
-
     with simulator.fork() as fork:
         fork.reporting = ReportingOptions(simulator.reporting.inspect)
         yield fork

@@ -20,9 +20,11 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS, LiftedBudget
 from kschedctl.products.pod_controllers import is_catch_all, is_node_agent
+from kschedctl.simulation.operator_budgets import has_standby, lifting_rule
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -66,8 +68,6 @@ UNKNOWN_CONTROLLER = register(
 @runs_on(SettledCluster)
 def simulated_evictions(settled: SettledCluster) -> Iterator[Finding]:
     """Check the pods that a drain or a failure displaced."""
-    from kschedctl.whatif.changes.changes import DrainNodes
-
     result = settled.result
     api_state = settled.result.api_state
     displaced = [task.pod for task in result.tasks if task.running_on and task.origin is PodOrigin.DISPLACED]
@@ -127,8 +127,6 @@ def _eviction_webhooks(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Fin
 
 
 def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Finding]:
-    from kschedctl.simulation.operator_budgets import has_standby, lifting_rule
-
     rules: dict[str, tuple[LiftedBudget, list[WorkloadKey]]] = {}
     kept: dict[tuple[str, str], tuple[LiftedBudget, list[WorkloadKey]]] = {}
     for pdb in api_state.all(PodDisruptionBudget):

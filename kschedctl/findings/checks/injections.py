@@ -23,6 +23,7 @@ from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
+from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.replica_sets import template_changed
@@ -40,8 +41,6 @@ def possible_injections(created: CreatedPods) -> Iterator[Finding]:
     store = created.session.cluster.objects
     if not (created.pods and store.all(MutatingWebhookConfiguration)):
         return
-    from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
-
     counts = Counter(record.pod_class.index for record in created.pods)
     for record in {record.pod_class.index: record for record in created.pods}.values():
         pod = record.pod

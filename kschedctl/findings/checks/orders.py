@@ -18,6 +18,8 @@ from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.changes.targets import find_nodes_to_drain
+from kschedctl.whatif.orders import describe_unscheduled
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.workload import WorkloadKey
@@ -119,8 +121,6 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
                 fork, is_survived=disruptions.is_survived, workloads=workloads
             )
         if failure:
-            from kschedctl.whatif.orders import describe_unscheduled
-
             pending = sorted({tracked_pod.workload for tracked_pod in failure.pending})
             problem = f"If {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}"
             yield FAIL_MODE_ASSUMED.finding(
@@ -176,8 +176,6 @@ def may_return_if_drained(disruptions: Disruptions) -> Iterator[Finding]:
     """Like `may_return_in_drain`, for the drains that succeed in a scenario or in `check`."""
     if disruptions.passed_drains is None:
         return
-    from kschedctl.whatif.changes.targets import find_nodes_to_drain
-
     api_state = disruptions.result.api_state
     drains = disruptions.passed_drains
     nodes = {node.name for node in find_nodes_to_drain(api_state, drains.nodes, together=drains.together)}

@@ -20,6 +20,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.proposal import Proposal, ProposedPatch
@@ -27,6 +28,7 @@ from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node, should_run_on
@@ -144,8 +146,6 @@ def _fields_for_kubelet(created: CreatedPods, pod: AdmittedPod) -> Mapping[str, 
 
 def _unproven_demands(created: CreatedPods, pods: Sequence[PodRecord], fields: Mapping[str, Any]) -> Iterator[Finding]:
     from kschedctl.findings.kubelet_demands import kubelet_demands, proven_pools, sysctl_removal  # few pods need these
-    from kschedctl.objects.node_pools import node_pool
-    from kschedctl.simulation.records import loaded_records
 
     session = created.session
     loaded = session.autoscaling.loaded

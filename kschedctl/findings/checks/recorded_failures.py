@@ -11,6 +11,7 @@ from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_l
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
+    ClusterInput,
     CreatedPods,
     Disruptions,
     NodeAutoscaling,
@@ -30,6 +31,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.start_failures import named_volume_users, start_failure_of
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.simulation.records import Records, is_supplied
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -38,7 +40,6 @@ from kschedctl.workloads.replica_sets import template_changed
 
 if TYPE_CHECKING:
     from kschedctl.autoscaling.results import NewNode
-    from kschedctl.findings.subjects import ClusterInput
     from kschedctl.objects.meta import TopLevel
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.simulation.session import Session
@@ -113,7 +114,6 @@ PlacedPod = tuple["PodRecord", Sequence[str]]
 
 def _contradictions(session: Session) -> Contradictions:
     """Return those of the cluster as it was loaded, whatever has changed since."""
-    from kschedctl.simulation.records import Records
     from kschedctl.whatif.contradictions import Contradictions
 
     loaded = session.autoscaling.loaded
@@ -252,7 +252,6 @@ def _pod_findings(
     store_after: Store | None = None,
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
-    from kschedctl.simulation.records import is_supplied
     from kschedctl.whatif.contradictions import binding_webhook
 
     if not (contradictions := _contradictions(cluster.session)):

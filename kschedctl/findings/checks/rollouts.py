@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from math import ceil
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -20,19 +20,19 @@ from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, UNKNOWN_DIGEST
 from kschedctl.objects.wording import Wording
+from kschedctl.simulation.api_state import AppliedWorkload
+from kschedctl.simulation.controllers.stateful_set import unblocked_stateful_sets
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.quota import stops_slowly
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
 from kschedctl.workloads.replica_sets import with_changed_template
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.workload import user_facing_key
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.simulate import SimulationResult
 
 WORKLOAD_UNFINISHED = register(
     "workload-unfinished",
@@ -142,9 +142,6 @@ def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]
 @runs_on(SettledCluster)
 def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Let the affected workloads that were unfinished in the input continue, and name those that get stuck."""
-    from kschedctl.simulation.api_state import AppliedWorkload
-    from kschedctl.simulation.controllers.stateful_set import unblocked_stateful_sets
-
     result = settled_cluster.result
     if not result.succeeds or result.spec.replay is not None:
         return
@@ -261,8 +258,6 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
         else api_object
         for api_object in result.spec.manifests
     ]
-    from kschedctl.whatif.simulate import simulate
-
     trial_spec = replace(result.spec, manifests=manifests)
     trial = simulate(settled_cluster.cluster.session, result.session.scheduler.options, trial_spec)
     stuck_workloads = [rollout.workload for rollout in trial.stuck_rollouts if rollout.workload in maybe_changed_keys]

@@ -20,9 +20,18 @@ from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.api_state import TERMINATION_GRACE
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
 from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded_records
+from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods
+from kschedctl.whatif.unstarted_pods import (
+    doubts_about_present,
+    shortfalls_of,
+    unready_loaded_pods,
+    unstarted_in_question,
+)
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -30,8 +39,6 @@ from kschedctl.workloads.readiness import is_ready, revision_of
 from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 
 if TYPE_CHECKING:
-    from kschedctl.simulation.disruption_budgets import PdbState
-    from kschedctl.whatif.missing_pods import Shortfall
     from kschedctl.whatif.simulate import SimulationResult
 
 _CONFIGURATION_FAILURES: Final = (*CRASH_REASONS, "CreateContainerConfigError", "FailedMount")
@@ -40,8 +47,6 @@ _CONFIGURATION_FAILURES: Final = (*CRASH_REASONS, "CreateContainerConfigError", 
 @runs_on(SettledCluster)
 def pods_that_never_start(settled: SettledCluster) -> Iterator[Finding]:
     """Name the workloads in question whose pods fail now, for a reason that nothing has removed."""
-    from kschedctl.whatif.unstarted_pods import unstarted_in_question
-
     for shortfall in () if settled.is_preparation else unstarted_in_question(settled.result):
         doubt = ""
         if settled.release is not None and _may_be_reconfigured(shortfall, settled.release):
@@ -52,9 +57,6 @@ def pods_that_never_start(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
     """Doubt a simulation without changes if a workload is not well now, for a reason that is not simulated."""
-    from kschedctl.whatif.missing_pods import lacks_ready_pods
-    from kschedctl.whatif.unstarted_pods import doubts_about_present
-
     if settled.result.spec.is_about_present and not settled.is_preparation:
         records = loaded_records(settled.result.session.autoscaling.loaded)
         for shortfall in doubts_about_present(settled.result):
@@ -91,8 +93,6 @@ def _overdue_replica(manifest: StatefulSet, result: SimulationResult) -> Pod | N
 @runs_on(DrainedNodes)
 def replacements_that_do_not_start(drained: DrainedNodes) -> Iterator[Finding]:
     """Name the failing pods that an earlier attempt at the drain may have moved. No pod says which it replaces."""
-    from kschedctl.whatif.unstarted_pods import shortfalls_of, unready_loaded_pods
-
     result = drained.result
     if not (cordoned := result.already_cordoned):
         return
@@ -117,8 +117,6 @@ def changes_to_unproven_revisions(settled: SettledCluster) -> Iterator[Finding]:
 
 
 def _is_released_and_slow(key: WorkloadKey, pod: Pod, result: SimulationResult) -> bool:
-    from kschedctl.simulation.slow_starts import slow_pod_wording  # a healthy cluster does not need it
-
     records = loaded_records(result.session.autoscaling.loaded)
     return key in map(workload_key, result.spec.manifests) and slow_pod_wording(records, pod) is not None
 
@@ -126,8 +124,6 @@ def _is_released_and_slow(key: WorkloadKey, pod: Pod, result: SimulationResult) 
 @runs_on(DrainedNodes)
 def budgets_with_unproven_revisions(drained: DrainedNodes) -> Iterator[Finding]:
     """Doubt the evictions for which a PDB has counted on the pods of an unproven revision."""
-    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-
     result = drained.result
     evicted = {pod.workload for pod in result.pods if pod.wave}
     for key, pod in _unproven_pods(result).items():

@@ -12,6 +12,7 @@ from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import RequestedPod, requested_pods
+from kschedctl.findings.start_mistakes import start_mistakes
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import title_of
 from kschedctl.objects.json_patch import pointer, to_document, value_at
@@ -64,8 +65,6 @@ def _first_mistake(requested: RequestedPod, created: CreatedPods) -> Finding | N
     loaded = loaded_records(session.autoscaling.loaded).store
     if (document := _changed_document(requested, loaded)) is None:
         return None
-    from kschedctl.findings.start_mistakes import start_mistakes  # The replacements of a drain do not need it.
-
     # A live template lacks the names of its ports, so only a manifest shows that a probe's port is missing.
     must_be_ready = isinstance(pod.spec, ManifestPodSpec) and key.kind not in _KINDS_WITHOUT_READINESS
     volume_mode_of = partial(_volume_mode, pod, session.cluster.objects)

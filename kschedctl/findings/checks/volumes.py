@@ -42,6 +42,8 @@ from kschedctl.simulation.provisioner_refusals import refused_claim_field, simul
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
@@ -307,8 +309,6 @@ def multi_attach(
     conflict: AttachConflict, *, may_resolve: bool = False, workloads: Sequence[WorkloadKey] = ()
 ) -> Finding:
     """Return the finding for a conflict. It has `workloads` if their controllers were simulated."""
-    from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice  # for failures only
-
     is_certain = conflict.is_certain and not may_resolve
     rollout_step = "" if is_certain and workloads else RECREATE_STEP
     is_in_rollout = are_revisions(conflict.pod, conflict.holder)
@@ -343,7 +343,6 @@ def separated_volume_users(disruptions: Disruptions) -> Iterator[Finding]:
         return
     for node in ClaimUsers(disruptions.result.session.cluster).nodes_with_shared_claims():
         from kschedctl.whatif.risks.disruption import Disruption
-        from kschedctl.whatif.risks.effects import DisruptionKind
 
         is_drained = any(drained.name == node for drained in disruptions.drained_nodes)
         if not is_drained and not (survival.is_required and survival.mode is FailMode.GONE):

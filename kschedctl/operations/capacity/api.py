@@ -19,6 +19,8 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import Refused
 from kschedctl.causes.base import BlockCause, BlockedWorkload
+from kschedctl.causes.diagnosis.diagnose import diagnose
+from kschedctl.causes.facts import PodFacts
 from kschedctl.errors import UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
@@ -50,6 +52,7 @@ from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -317,8 +320,6 @@ def _common_pod_group(sources: Sequence[ReplicaSource], group_keys: Sequence[tup
 
 def _inspect_pending_pods(result: SimulationResult) -> None:
     """Inspect the first pending pod of each workload, so that a finding about it can give the cause."""
-    from kschedctl.reports.simulate.pending_inspection import Inspector  # only unfinished changes need it
-
     inspector = Inspector(keep_node_results=False)
     session = result.session
     for pod in {pod.workload: pod for pod in reversed(result.pending)}.values():
@@ -344,8 +345,6 @@ class _NextPodExplainer:
 def _blocked_workloads(
     report: Capacity, sources: Sequence[ReplicaSource], filled: Filled, next_pod: tuple[PodRecord, BlockCause] | None
 ) -> Iterator[BlockedWorkload]:
-    from kschedctl.causes.diagnosis.diagnose import diagnose  # only a failure needs these
-    from kschedctl.causes.facts import PodFacts
     from kschedctl.operations.shared.diagnosis import blocked
 
     blocked_workloads = []

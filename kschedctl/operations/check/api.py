@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.diagnosis.blocked import blocked_workloads
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.handwritten import WORKLOAD_PODS_MISSING
@@ -31,6 +32,8 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.shortfalls import StuckWorkloads
+from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster
+from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
@@ -41,6 +44,7 @@ from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
+from kschedctl.reports.facts.build import reports_with_facts
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
@@ -158,9 +162,6 @@ def _check(
     if not (open_groups and cluster.options.fixes):
         return report
     from kschedctl.operations.check.fixes import with_fixes
-    from kschedctl.operations.shared.inputs.apply_changes import (
-        with_changes_applied,  # a healthy cluster needs neither
-    )
 
     def check_with(changes: Sequence[Change], tried: Sequence[DisruptionKind], *, only_verdict: bool = False) -> Check:
         changed = with_changes_applied(risks.cluster, changes)
@@ -301,9 +302,6 @@ def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[Found
     ]
     if not (unexpected := [risk for risk in found_risks if not risk.is_expected]):
         return list(found_risks)
-    from kschedctl.causes.diagnosis.blocked import blocked_workloads  # a healthy cluster needs neither
-    from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster
-
     entries = (replace(risk.blocked, during=risk.kind.value) for risk in unexpected)
     traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
     entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
@@ -312,9 +310,6 @@ def _traced(found_risks: Sequence[FoundRisk], risks: ClusterRisks) -> list[Found
 
 def _blocked_entries(failing: Sequence[FoundRisk], risks: ClusterRisks) -> list[Blocked]:
     """Return the worst risk of each workload, with its facts."""
-    from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster  # a healthy cluster needs neither
-    from kschedctl.reports.facts.build import reports_with_facts
-
     entries = (own[0].blocked for own in grouped(failing, lambda risk: risk.blocked.workload))
     return reports_with_facts(entries, blocked_cluster(risks.cluster, risks.settled))
 

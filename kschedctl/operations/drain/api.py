@@ -21,7 +21,9 @@ from kschedctl.findings.subjects import DrainedNodes, RepeatedQuestion, Upgraded
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.drain.flags import with_passing_flags
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer
+from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -164,8 +166,6 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         scale_down = with_records(checks, cluster.session, is_changed=is_changed)
         reports = scale_down_reports(scale_down)
         if any(node_report.blockers for node_report in reports):
-            from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes  # slow to import
-
             reports = with_scale_down_fixes(reports, prepared, cluster.session, spec)
         return replace(report, scale_down=reports)
 
@@ -185,7 +185,6 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
     can_ask_again = cluster.options.fixes and cluster.session.scheduler.transport is None
     if report.verdict != "no" or question.upgrade is not None or not can_ask_again:
         return report
-    from kschedctl.operations.drain.flags import with_passing_flags  # only a failure needs it
 
     def ask_with(flags: dict[str, bool]) -> Drain:
         return _drain(prepared.for_trial_of(()), replace(question, **flags))

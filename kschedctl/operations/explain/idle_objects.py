@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
+from kschedctl.findings.checks.daemon_sets import skipped_nodes
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
@@ -39,8 +40,6 @@ def _finished_pod(cluster: Cluster, pod: Pod) -> Explanation:
 
 
 def _daemon_set_without_nodes(cluster: Cluster, daemon_set: DaemonSet) -> Explanation:
-    from kschedctl.findings.checks.daemon_sets import skipped_nodes  # few questions need it
-
     findings = skipped_nodes(daemon_set, cluster.session, is_asked=True)
     caveats = (caveat_of(finding, cluster.allowed_caveats) for finding in findings)
     header = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, *caveats))

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.errors import UsageError
+from kschedctl.objects.node_selection import did_you_mean, match_node_name
 from kschedctl.objects.phrases import format_names
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.node_details import NodeStory, build_node_details
@@ -75,8 +76,6 @@ def _matching_nodes(node_selection: NodeDetailSelection, decision: Decision) -> 
 
 
 def _full_name(name: str, decision: Decision) -> str:
-    from kschedctl.objects.node_selection import did_you_mean, match_node_name
-
     row_by_name = decision.cluster.nodes.row_of
     if (node_name := match_node_name(row_by_name, name)) is None:
         hint = did_you_mean(name, list(row_by_name)) or f"Nodes: {format_names(sorted(row_by_name), 3)}."

@@ -11,6 +11,8 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort, candidate_errors, fix_errors
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.refusals import recorded_shortages, with_recorded_rule
+from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.apps import Job
@@ -160,8 +162,6 @@ def _is_consequence(report: Explanation) -> bool:
 def _with_rule(shortfall: Shortfall) -> Shortfall:
     if shortfall.record is None or shortfall.reason.stage is not Stage.CREATE:
         return shortfall
-    from kschedctl.causes.refusals import with_recorded_rule  # only a failure needs it
-
     reason = with_recorded_rule(shortfall.reason, shortfall.record.message, shortfall.workload.namespace)
     return replace(shortfall, reason=reason)
 
@@ -337,9 +337,6 @@ class StuckWorkloads:
 
     def _increases_for_rollouts(self, refused: Sequence[Shortfall]) -> list[QuotaIncrease]:
         """Return the quota limits that let the refused workloads finish, or nothing if none is in a rollout."""
-        from kschedctl.causes.refusals import recorded_shortages  # only a failure needs these
-        from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
-
         store = self._records.store
         session = self.cluster.session
         demands = {}

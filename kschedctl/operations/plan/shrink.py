@@ -30,6 +30,7 @@ from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.plan.right_sizing import with_right_sizing
 from kschedctl.operations.plan.scope import setting_aside, with_scope
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
 from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
@@ -274,8 +275,6 @@ class _ShrinkPlanner:
             scale_down=self._scale_down,
         )
         if found.right_sized:
-            from kschedctl.operations.plan.right_sizing import with_right_sizing  # slow to import
-
             report = with_right_sizing(report, found.right_sized, prepared)
         elif found is self.minimum and not question.allows_estimates:
             report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))

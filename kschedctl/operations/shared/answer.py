@@ -23,6 +23,7 @@ from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.orders import order_fixes, repeat_question
 from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.orders import Question
@@ -178,7 +179,6 @@ class DiagnosedQuestion(Generic[ReportT]):
         if not (ask_again and shows_advice and report.has_proposals):
             return report
         from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
-        from kschedctl.reports.diagnostic.subject import Answer
 
         prepared = self._prepared
         trials = AdviceTrials(

@@ -12,6 +12,7 @@ from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.failure import failure_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
@@ -95,8 +96,6 @@ def _stored_cause(cause: BlockedCause, group: RiskGroup) -> BlockedCause:
 
 
 def _diagnosis(report: Check, risks: Sequence[WorkloadRisk]) -> tuple[str, Diagnostic]:
-    from kschedctl.reports.diagnostic.failure import failure_diagnostic  # a healthy cluster does not need it
-
     subject = ScreenSubject(result="", question="", state=partial(_state, risks))
     return failure_diagnostic(subject, _answer_for(report, risks))
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
+from kschedctl.findings.registry import all_checks
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import BlockedCause, Caveat, SimulatedAnswer
@@ -64,7 +65,5 @@ def allow_flags(caveats: Iterable[Caveat]) -> str:
 
 def is_mistake(caveat: Caveat) -> bool:
     """Return whether a caveat should be corrected and not accepted."""
-    from kschedctl.findings.registry import all_checks  # only strict mode needs every check
-
     check = all_checks().get(caveat.code)
     return check is not None and check.is_mistake

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
+from kschedctl.causes.stages.evictions import PdbBlocks, blocked_evictions, pdb_causes
 from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.reports.drain.model import DeniedRequest, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
@@ -34,9 +34,6 @@ from kschedctl.whatif.disruption.drain import DrainSimulation, return_setting
 from kschedctl.whatif.disruption.outages import workload_outages
 from kschedctl.whatif.disruption.pending_until_node_removal import PendingUntilNodeRemoval
 
-if TYPE_CHECKING:
-    from kschedctl.causes.stages.evictions import PdbBlocks
-
 
 def drain_report(
     drain_result: DrainSimulation,
@@ -54,8 +51,6 @@ def drain_report(
     deadlocks = []
     other_reasons = stuck_reasons(drain_result.stuck_rollouts)
     if not drain_result.succeeds:
-        from kschedctl.causes.stages.evictions import blocked_evictions, pdb_causes  # only a failure needs them
-
         deadlocks = list(map(_blocking_pdb_report, pdb_causes(drain_result)))
         other_reasons |= {key: cause.reason for key, (cause, _) in blocked_evictions(drain_result).items()}
     awaited_pods = drain_result.awaited_pods

@@ -11,6 +11,7 @@ from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title
+from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
@@ -134,8 +135,6 @@ def _cordoned_nodes(entries: Sequence[Blocked]) -> list[str]:
 
 def _stalled_pdbs_text(report: Drain, pdbs: Sequence[HeldByBudget], entries: Sequence[Blocked]) -> str:
     """Present PDBs as a consequence of the headline only if they protect workloads with its cause."""
-    from kschedctl.reports.diagnostic.causes import cause_key  # only a failure needs it
-
     leading = {entry.workload for entry in entries if cause_key(entry) == cause_key(entries[0])}
     leading_pods = {pod.full_name for pod in report.pods if named_workload(pod.workload) in leading}
     names = f"{'PDBs' if pdbs[1:] else 'PDB'} {join_names([pdb.budget for pdb in pdbs], 2)}"

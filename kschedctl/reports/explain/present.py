@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
+from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import ScreenSubject, counts_all_pods, short_name
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
@@ -271,8 +272,6 @@ def _unready_sentences(running: RunningPods) -> Iterator[str]:
 
 
 def _spreading_steps(uneven: UnevenPods) -> list[NextStep]:
-    from kschedctl.reports.diagnostic.next_step import step_of_fix  # most workloads are even
-
     edits = [step_of_fix(fix) for fix in uneven.fixes]
     step = untested_step(uneven.wording.advice, uneven.wording.commands)
     if step is None or uneven.restart is None:

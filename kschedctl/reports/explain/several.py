@@ -18,6 +18,7 @@ from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_slow_to_start, not_started_table, starting_activity
 from kschedctl.reports.explain.pod_states import pod_label, pod_title, ready_text
+from kschedctl.reports.explain.running_summary import running_summary
 from kschedctl.reports.explain.screen_tables import screen_blocks
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
 from kschedctl.reports.explain.subject import (
@@ -137,8 +138,6 @@ def summary_document(
         )
         tables = list[Block]()
     elif all((report.running or report.state) and leads_with_present(report) for report in reports) and reports[1:]:
-        from kschedctl.reports.explain.running_summary import running_summary
-
         subject, table = running_summary(reports)
         answer = replace(answer, fixes=())
         tables = [table]

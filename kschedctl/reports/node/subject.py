@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.units import format_sum
+from kschedctl.reports.diagnostic.failure import failure_diagnostic
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.subject import (
     VERSION_DOUBTS,
@@ -158,8 +159,6 @@ def _short_state_text(report: NodeExplanation) -> str:
 
 
 def _drain_failure(report: NodeExplanation, subject: ScreenSubject) -> tuple[str, Diagnostic]:
-    from kschedctl.reports.diagnostic.failure import failure_diagnostic  # only a failure needs it
-
     return failure_diagnostic(subject, drain_answer(report.drain))
 
 

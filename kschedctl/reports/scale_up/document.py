@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from kschedctl.findings.checks.recorded_failures import RECORDED_SCALE_UP_FAILURE
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.layout.document import Block, FactList, KeyFigure
 from kschedctl.reports.model import ClusterSummary
@@ -13,7 +14,6 @@ def with_new_nodes_subject(subject: ScreenSubject, cluster: ClusterSummary) -> S
     """Say which nodes the autoscalers add. If they add none, the cause of a blocked workload says why."""
     if (report := cluster.scale_up) is None or not report.count:
         return subject
-    from kschedctl.findings.checks.recorded_failures import RECORDED_SCALE_UP_FAILURE
     from kschedctl.reports.scale_up import sentences
 
     if report.verdict != "fits-with-new-nodes":

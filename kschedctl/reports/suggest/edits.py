@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.fixes import HelmValue, ManifestEdit
 from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.sources.manifest_edits import TextEdit, text_edits
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.value_origins import value_origins
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
 from kschedctl.workloads.manifest_set import ManifestSet
-
-if TYPE_CHECKING:
-    from kschedctl.sources.manifest_edits import TextEdit
 
 
 class ReleaseEditor:
@@ -36,8 +34,6 @@ class ReleaseEditor:
         index = manifest_index(self._release.objects, patch.reference)
         if index is None or self._release.raw_input is None:
             return
-        from kschedctl.sources.manifest_edits import text_edits  # imports PyYAML
-
         document = next(document for document in self._release.raw_input.documents if index in document.object_indexes)
         key = reference_key(patch.reference)
         owner = NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)

@@ -27,13 +27,13 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.records import Record, Records, loaded_records, pvc_names
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.simulation.futile_launches import FutileLaunch
-    from kschedctl.simulation.records import Record, Records
 
 _MAX_SILENCE: Final = 900
 """For how many seconds Cluster Autoscaler's status may stay the same. By default, it is written every 10."""
@@ -128,8 +128,6 @@ def _silence(api_state: ApiState, autoscaler: AutoscalerName, *, initializing: b
 
 
 def _records(api_state: ApiState) -> Records:
-    from kschedctl.simulation.records import loaded_records  # most simulations need none
-
     return loaded_records(api_state.autoscaling.loaded)
 
 
@@ -325,8 +323,6 @@ def _node_requirements(pod: Pod) -> object:
 
 def _is_changed(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> bool:
     """Return whether anything has changed that could matter to a pod's scale-up. Every kind counts by default."""
-    from kschedctl.simulation.records import pvc_names
-
     original = api_state.original
     kinds = KIND_BY_TYPE.keys() - _POD_KINDS
     claims = (original.find(PersistentVolumeClaim, name, pod.namespace) for name in pvc_names(pod))

@@ -41,6 +41,7 @@ from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import is_recorded_empty
+from kschedctl.simulation.records import Records, loaded_records
 from kschedctl.simulation.store import Key, Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.simulation.zone_outages import zones_down_in
@@ -252,8 +253,6 @@ def _dead_zone_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUpRe
     pool = api_state.find(NodePool, state_node.labels.get(NODE_POOL, ""))
     if pool is None or _excludes_zone(pool, zone):
         return None
-    from kschedctl.simulation.records import loaded_records
-
     launch = DeadZoneLaunch(claim.name, zone, loaded_records(loaded).age(claim.metadata.creation_timestamp))
     message = f"it waits for NodeClaim {claim.name} in zone {zone}, which is down"
     return replace(_no_node_reason(NoScaleUpCode.UNAVAILABLE, message, pool.name), dead_zone_launch=launch)
@@ -273,8 +272,6 @@ def _excludes_zone(pool: NodePool, zone: str) -> bool:
 
 def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUpReason | None:
     """Quote the condition of a NodeClaim that is overdue. Karpenter still counts on it, and launches no other."""
-    from kschedctl.simulation.records import Records
-
     claim = state_node.claim
     loaded = api_state.autoscaling.loaded
     if claim is None or state_node.is_initialized:

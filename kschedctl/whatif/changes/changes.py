@@ -34,6 +34,7 @@ from kschedctl.simulation.node_edits import with_allocatable, with_cordon, with_
 from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
 from kschedctl.simulation.replicas import is_in_rollout, resume_controller, scale
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.patch_formats import with_merge_patch
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import (
     DEFAULT_NAMESPACE,
@@ -430,7 +431,6 @@ class Patch(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         from kschedctl.whatif.changes.dropped_fields import record_dropped_fields  # slow to import
-        from kschedctl.whatif.changes.patch_formats import with_merge_patch
         from kschedctl.whatif.changes.patching import patch_object
 
         reference = self.reference

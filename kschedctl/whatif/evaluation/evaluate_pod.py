@@ -16,6 +16,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.tracked_pod import BlockedDecision
 from kschedctl.workloads.controllers import is_recreated
@@ -76,8 +77,6 @@ def _recreated(session: Session, pod: AdmittedPod) -> AdmittedPod | AdmissionRej
     """Return a running pod with what admission would make of its replacement."""
     if pod.source is None or not is_recreated(pod):
         return pod
-    from kschedctl.simulation.replacement import replacement_pod  # a new pod does not need it
-
     admitted = session.admit_for_evaluation(replacement_pod(pod.source), existing=True)
     if isinstance(admitted, AdmissionRejection):
         return admitted

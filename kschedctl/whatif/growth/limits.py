@@ -9,6 +9,7 @@ from typing import Annotated, Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_capacity
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -51,8 +52,6 @@ def autoscaler_limit(api_state: ApiState, node_names: Sequence[str]) -> Autoscal
 
 
 def _node_pool_limit(api_state: ApiState, node_pool: NodePool) -> AutoscalerLimit:
-    from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_capacity
-
     members = (node for node in api_state.nodes if node.metadata.labels.get(NODE_POOL) == node_pool.name)
     capacities = [node_capacity(node) | {NODES: 1} for node in members]
     unlimited = AutoscalerLimit(autoscaler=AutoscalerName.KARPENTER.value, size=len(capacities))

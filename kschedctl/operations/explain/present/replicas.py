@@ -21,6 +21,7 @@ from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling, SettledCl
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.blocked_by import workload_of_pod
+from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.present import replica_fit_text
 from kschedctl.reports.explain.present_model import ReplicaFit
@@ -191,7 +192,6 @@ def _cause(request: PodEvaluationRequest, result: SimulationResult, key: Workloa
     from kschedctl.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
     from kschedctl.operations.shared.diagnosis.blocked import blocked_by_finding, blocked_cluster, blocked_in
     from kschedctl.operations.shared.inputs.inspectors import add_causes
-    from kschedctl.reports.cause.build import blocked_report
 
     cluster = request.loaded_cluster
     add_causes(result, cluster)

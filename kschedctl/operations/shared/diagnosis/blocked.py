@@ -44,6 +44,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.risks.disruption import Disruption, pending_first
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.unstarted_pods import unstarted_in_question
 from kschedctl.workloads import WorkloadKey
@@ -252,8 +253,6 @@ def blocked_by_loss(
     cluster: Cluster, settled: SimulationResult, failed: Sequence[str], fail_mode: FailMode
 ) -> list[BlockedWorkload]:
     """Repeat the loss of some nodes or zones, to diagnose the pods while those are gone."""
-    from kschedctl.whatif.risks.disruption import Disruption, pending_first  # most failures involve no lost node
-
     loss = Disruption.loss_of(failed, settled.api_state, fail_mode)
     with loss.trial(settled.simulator, Inspector(keep_node_results=False).inspect) as result:
         add_causes(result, cluster)

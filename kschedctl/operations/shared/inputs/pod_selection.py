@@ -13,6 +13,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.checks.admission import write_findings
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
+from kschedctl.findings.checks.daemon_sets import skipped_nodes
 from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
 from kschedctl.findings.checks.quotas import exceeded_quotas
@@ -47,6 +48,7 @@ from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.candidates import (
     build_candidates,
     candidates_from_manifests,
@@ -341,8 +343,6 @@ def request_for_existing(
     if not pod_candidates.candidates:
         hint = None
         if isinstance(pod_or_workload, DaemonSet):
-            from kschedctl.findings.checks.daemon_sets import skipped_nodes
-
             findings = skipped_nodes(pod_or_workload, cluster.session, is_asked=True)
             hint = next((as_sentence(finding.full_message) for finding in findings), None)
         raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node", hint=hint)
@@ -380,7 +380,6 @@ def is_new_in(release: ManifestSet, cluster: Cluster, reference: str, namespace:
     Raises:
         UsageError: Neither they nor the cluster have it.
     """
-    from kschedctl.simulation.store import Store  # a single pod needs neither
     from kschedctl.whatif.changes.targets import object_exists
 
     resolved = str(resolve_reference([*cluster.objects, *release.pods_and_workloads], reference, namespace))
@@ -391,8 +390,6 @@ def is_new_in(release: ManifestSet, cluster: Cluster, reference: str, namespace:
 
 def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod | None:
     """Return a new pod of the workload whose pod is gone after the changes, preferably a pending one."""
-    from kschedctl.simulation.store import Store  # a single pod does not need it
-
     loaded_objects = cluster.session.autoscaling.loaded.objects
     before = Store(loaded_objects)
     after = Store(cluster.objects)

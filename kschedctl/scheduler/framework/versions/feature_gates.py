@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from difflib import get_close_matches
 from types import MappingProxyType
 from typing import Final
 
@@ -125,8 +126,6 @@ def _unknown_gate_message(version: Version, gate_name: str) -> str:
 
 def _suggest_gate(gate_names: Iterable[str], gate_name: str) -> str:
     """Suggest the closest gate name, or list all of them."""
-    from difflib import get_close_matches
-
     close_matches = get_close_matches(gate_name, gate_names, n=1, cutoff=0.8)
     if close_matches:
         return f"Did you mean {close_matches[0]}?"

@@ -5,6 +5,8 @@ from __future__ import annotations
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims
+from kschedctl.scheduler.dra.node_operations import declares_optional_operations
 from kschedctl.scheduler.dra.version_rules import DeviceRules
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 
@@ -31,8 +33,6 @@ def claim_interests(device_rules: DeviceRules, *, requeue_on_delete: bool) -> tu
 
 
 def _node_declares_optional_operations(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-    from kschedctl.scheduler.dra.node_operations import declares_optional_operations
-
     return declares_optional_operations(event.new) and not declares_optional_operations(event.old)
 
 
@@ -64,7 +64,6 @@ def _resolve_pod_claims(
     pod: PodRecord, cluster: ClusterState, device_rules: DeviceRules
 ) -> tuple[ResourceClaim, ...] | None:
     """Return the claims of a pod, or None if one is missing or not its own."""
-    from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
 
     claims = {(claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()}

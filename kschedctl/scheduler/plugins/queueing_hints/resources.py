@@ -9,6 +9,7 @@ from kschedctl.objects.pod_requests import CPU, EPHEMERAL_STORAGE, MEMORY, pod_r
 from kschedctl.scheduler.cache.node_table import node_allocatable
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.dra.device_classes import IMPLICIT_PREFIX
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 from kschedctl.scheduler.plugins.dra_extended_resources import DeviceBackedResources
 
@@ -95,8 +96,6 @@ def _is_schedulable_after_pod_scale_down(pod: PodRecord, event: ClusterEvent, cl
 
 def _is_schedulable_after_device_class_event(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether a DeviceClass started to back a resource that the pod requests."""
-    from kschedctl.scheduler.dra.device_classes import IMPLICIT_PREFIX  # imported lazily
-
     new_device_class: DeviceClass = event.new
     resource_name = new_device_class.spec.extended_resource_name
     if event.old is not None and (event.old.spec.extended_resource_name or "") == (resource_name or ""):

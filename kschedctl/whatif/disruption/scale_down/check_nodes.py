@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -12,10 +12,8 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 
 _MAX_NODES: Final = 20
 _MAX_NODE_PAIRS: Final = 250_000
@@ -59,6 +57,4 @@ def state_after(session: Session, options: SchedulingOptions, spec: SimulationSp
 
 
 def _rules(api_state: ApiState) -> ScaleDownRules:
-    from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules  # most clusters do not need it
-
     return ScaleDownRules(api_state)
