@@ -13,7 +13,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.objects.pod import PodStatus
-from kschedctl.reports.explain.events import NOTE_LIMIT, truncate_note
+from kschedctl.reports.explain.events import truncate_note
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
@@ -25,8 +25,6 @@ from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.session import Session
 
 TIMELINE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
-MAX_MESSAGE_BYTES: Final = NOTE_LIMIT
-"""The size limit of an Event's note, in bytes."""
 _ALL_NODES_PERCENT: Final = 100
 _NO_REPLACEMENT: Final = ("DaemonSet", "Node")
 _RECREATES_AFTER_EXIT: Final = ("StatefulSet",)

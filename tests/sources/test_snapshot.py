@@ -18,9 +18,9 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.load import load
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, MissingKind, Note, PolicyRule, RecordedOrigin, Snapshot
-from kschedctl.sources.snapshot_schema import snapshot_schema
 from kschedctl.sources.snapshot_writer import save_snapshot
 from tests.support.conformance import CATEGORIES, some_cases
+from tests.support.snapshot_schema import snapshot_schema
 from tests.support.sources import node, pod
 
 HEADER = Header(

@@ -30,16 +30,11 @@ def _first_label_value(labels: Mapping[str, str], label_keys: Sequence[str]) -> 
     return ""
 
 
-def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
-    """Return node indices in snapshot order, given the nodes' labels in the order they were added.
+def order_by_zone(zones: Iterable[ZoneKey]) -> list[int]:
+    """Return node indices in snapshot order, given the nodes' zones in the order they were added.
 
     The first node of each zone, zones in order of first appearance, then the second of each, and so on.
     """
-    return order_by_zone(map(zone_key, labels))
-
-
-def order_by_zone(zones: Iterable[ZoneKey]) -> list[int]:
-    """Like `snapshot_order`, given the nodes' zones."""
     return _round_robin(group_pairs(zip(zones, count())).values())
 
 

@@ -62,9 +62,7 @@ def _used_pod_names(workload: Workload, objects: Sequence[TopLevel]) -> set[str]
     return {obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == workload.namespace}
 
 
-def template_pod(
-    workload: Workload, objects: Sequence[TopLevel], location: Place | None = None, *, is_additional: bool = False
-) -> Expansion:
+def template_pod(workload: Workload, objects: Sequence[TopLevel], *, is_additional: bool = False) -> Expansion:
     """Return a workload's first pod, even at 0 replicas, and the objects that it needs.
 
     A DaemonSet gets one pod per eligible node. A matching ReplicaSet in `objects` is reused, and generated
@@ -242,9 +240,7 @@ def build_candidates(
     generated_objects: list[TopLevel] = []
     for obj, location in located_sources:
         expansion = (
-            Expansion((obj,))
-            if isinstance(obj, Pod)
-            else template_pod(obj, objects, location, is_additional=is_additional)
+            Expansion((obj,)) if isinstance(obj, Pod) else template_pod(obj, objects, is_additional=is_additional)
         )
         generated_objects += expansion.others
         for pod in expansion.pods:

@@ -60,9 +60,9 @@ def _by_workload(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, list[Los
     )
 
 
-def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE) -> dict[WorkloadKey, int]:
+def worst_losses(simulator: Simulator, unit: FailureUnit) -> dict[WorkloadKey, int]:
     """Return the most pods of each workload that the loss of one node or zone leaves unscheduled."""
-    return most_lost_pods(_single_failures(simulator, unit, mode))
+    return most_lost_pods(_single_failures(simulator, unit, FailMode.GONE))
 
 
 def most_lost_pods(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, int]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cache.node_order import NodeTree, snapshot_order
+from kschedctl.scheduler.cache.node_order import NodeTree, order_by_zone, zone_key
 from tests.support.builders import ZONE, node, session
 
 BETA_ZONE = "failure-domain.beta.kubernetes.io/zone"
@@ -21,7 +21,7 @@ REGION = "topology.kubernetes.io/region"
     ],
 )
 def test_nodes_are_ordered_round_robin_across_zones(labels, order):
-    assert "".join("abcdef"[position] for position in snapshot_order(labels)) == order
+    assert "".join("abcdef"[position] for position in order_by_zone(map(zone_key, labels))) == order
 
 
 def test_nodes_are_added_to_their_zones_in_name_order():
