@@ -15,11 +15,11 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
 class OldPod(Struct, frozen=True):

@@ -15,7 +15,7 @@ from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.objects.field_digests import value_count
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.pod_requests import parse_quantities
 
 
 def changed_pod_fields(old: PodSpec, new: PodSpec, *, is_complete: bool) -> Iterator[str]:
@@ -62,10 +62,8 @@ def _is_part(new: Any, old: Any, name: str, *, is_complete: bool) -> bool:
         return not (is_complete and new not in ({}, ()))
     if isinstance(new, dict):
         if name in ("requests", "limits", "overhead"):
-            new, old = (
-                {key: parse_quantity(amount).rounded_up_to_milli() for key, amount in fields.items()}
-                for fields in (new, old)
-            )
+            new = parse_quantities(new)
+            old = parse_quantities(old)
         return all(_is_part(value, old.get(key), key, is_complete=is_complete) for key, value in new.items())
     if isinstance(new, tuple):
         return all(any(_is_part(item, old_item, name, is_complete=is_complete) for old_item in old) for item in new)

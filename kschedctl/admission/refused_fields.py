@@ -33,8 +33,7 @@ def field_tokens(field_path: str) -> list[str | int]:
 
 def containers_by_path(spec: PodSpec) -> dict[str, Container]:
     """Return the containers of a pod by their JSON Pointers."""
-    lists = {"containers": spec.containers, "initContainers": spec.init_containers}
-    return {pointer("spec", field, i): item for field, items in lists.items() for i, item in enumerate(items)}
+    return {pointer("spec", field, index): container for field, index, container in spec.indexed_containers()}
 
 
 def resource_setting(spec: PodSpec, side: str, resource: str) -> Setting:

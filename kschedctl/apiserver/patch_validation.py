@@ -136,8 +136,11 @@ def _container_clash(partial: PartialDocument, path: FieldPath) -> str:
 
 def _keeps_omitted_fields(partial: PartialDocument, parent: FieldPath) -> bool:
     """Return whether a patch merges into an object, and removes none of its fields."""
-    removes_field = any(path[:-1] == parent and not _has(partial.new, path) for path in partial.whole_paths)
-    return not (partial.is_whole(parent) or removes_field)
+    return not (partial.is_whole(parent) or _removes_field_of(partial, parent))
+
+
+def _removes_field_of(partial: PartialDocument, parent: FieldPath) -> bool:
+    return any(path[:-1] == parent and not _has(partial.new, path) for path in partial.whole_paths)
 
 
 def _identity(problem: FieldProblem) -> str:
@@ -150,8 +153,8 @@ def _depends_on_omitted(problem: FieldProblem, kind: type[TopLevel], partial: Pa
         return not partial.is_whole((*path[:-5], "volumes"))
     if partial.is_whole(path) or not is_omitted(kind, path):
         return False
-    if any(written[:-1] == path and not _has(partial.new, written) for written in partial.whole_paths):
-        return False  # the patch removes a part of it
+    if _removes_field_of(partial, path):
+        return False
     return problem.message.startswith(REQUIRED_VALUE) or (_has(partial.new, path[:-1]) and not _has(partial.new, path))
 
 

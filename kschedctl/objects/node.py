@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from msgspec import field
 
 from kschedctl.objects.meta import Int64, KubeObject, ResourceList, TimedCondition, TopLevel
+from kschedctl.objects.well_known import UNREACHABLE_TAINT
 
 
 class Taint(KubeObject, frozen=True):
@@ -94,3 +95,13 @@ def changed_rows(old_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> list[i
         return None
     rows = [row for row, (old, new) in enumerate(zip(old_nodes, new_nodes, strict=True)) if old is not new]
     return rows if all(old_nodes[row].name == new_nodes[row].name for row in rows) else None
+
+
+def is_unreachable(node: Node) -> bool:
+    """Return whether the node controller has lost contact with a node's kubelet."""
+    return any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
+
+
+def allocatable_of(node: Node) -> ResourceList:
+    """Return a node's allocatable resources, which default to its capacity."""
+    return node.status.allocatable or node.status.capacity

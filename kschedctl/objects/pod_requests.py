@@ -110,7 +110,7 @@ def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
     """Return the spec with the requests that the kubelet has allocated (upstream `podInfoWithAllocatedResources`)."""
     allocated_requests = {
         container.name: container.allocated_resources
-        for container in (*status.init_container_statuses, *status.container_statuses)
+        for container in status.all_container_statuses
         if container.allocated_resources or container.is_running
     }
 

@@ -34,7 +34,6 @@ from kschedctl.objects.selectors import (
     lenient_node_terms,
     matches_any_term,
     matches_required_node_affinity,
-    required_node_affinity,
 )
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.times import epoch_seconds
@@ -46,6 +45,7 @@ from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.uneven_labels import selected_label_keys
 
 _AGENT_LABELS: Final = tuple(prefix for row in NODE_LABELERS for prefix in row.prefixes)
 
@@ -126,7 +126,7 @@ def _obstacles(records: Records, pod: Pod, node: Node) -> Iterator[UnusableNode]
     yield from _port_conflicts(pod, node, daemon_pods)
     if has_started and not (node.spec.unschedulable or node.metadata.deletion_timestamp):
         yield from _untolerated_taints(records, pod, node)
-        if is_old or not any(key.startswith(_AGENT_LABELS) for key in _selected_labels(pod)):
+        if is_old or not any(key.startswith(_AGENT_LABELS) for key in selected_label_keys(pod.spec)):
             yield from _unmatched_labels(pod, node)
         yield from _unreachable_volumes(records, pod, node)
 
@@ -206,11 +206,6 @@ def _unreachable_volumes(records: Records, pod: Pod, node: Node) -> Iterator[Unu
                 *(_field(node, "metadata", "labels", key) for key in sorted(keys)),
             )
             yield UnusableNode(node.name, "volume", f"it cannot reach the volume of PVC {pvc.name}", settings)
-
-
-def _selected_labels(pod: Pod) -> list[str]:
-    terms = required.node_selector_terms if (required := required_node_affinity(pod.spec)) else ()
-    return [*(pod.spec.node_selector or ()), *(rule.key for term in terms for rule in term.match_expressions)]
 
 
 def _request(pod: Pod, resource: str) -> int:

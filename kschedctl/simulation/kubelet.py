@@ -9,11 +9,10 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -80,7 +79,7 @@ class Kubelet:
         if node_row is None:
             return KubeletRejection("NodeNotFound", f"node {pod.pod.node_name} is not in the cluster")
         # The pod tolerates that node's taint for five minutes, but no kubelet is there to start it.
-        if any(taint.key == UNREACHABLE_TAINT for taint in cluster.nodes.objects[node_row].spec.taints):
+        if is_unreachable(cluster.nodes.objects[node_row]):
             return KubeletRejection("NodeLost", f"node {pod.pod.node_name} is unreachable")
         return next(self._rejections(pod, cluster, node_row), None)
 

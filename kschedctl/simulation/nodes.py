@@ -15,6 +15,7 @@ from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import Condition, ObjectMeta
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node import is_unreachable as is_unreachable
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import CsiNode
@@ -324,8 +325,3 @@ def shutdown_mode(api_state: ApiState, pod: Pod) -> ShutdownMode:
     """Return how a gracefully deleted pod terminates: never, if its node is unreachable."""
     node = api_state.find(Node, pod.spec.node_name)
     return ShutdownMode.STUCK if node is not None and is_unreachable(node) else ShutdownMode.GRACEFUL
-
-
-def is_unreachable(node: Node) -> bool:
-    """Return whether the node controller has lost contact with a node's kubelet."""
-    return any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)

@@ -34,7 +34,8 @@ from kschedctl.workloads.pod_template import pod_from_template
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination, template_node_name
 from kschedctl.workloads.replica_sets import HASH_LABEL, is_same_template
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
+from kschedctl.workloads.stateful_set_update import update_partition
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 _RUNNING = PodStatus(phase="Running")
 _EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | DaemonSet | ReplicaSet | ReplicationController]]] = (

@@ -8,8 +8,8 @@ from typing import Final
 
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.karpenter import NodeClaim
-from kschedctl.objects.node import Node
-from kschedctl.objects.well_known import UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.node import Node, is_unreachable
+from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.records import loaded_records
 
 _USUAL_REGISTRATION: Final = 300
@@ -21,10 +21,10 @@ def failed_zones(nodes: Sequence[Node], late_claims: Iterable[NodeClaim] = ()) -
 
     One dead node says nothing about its zone, unless one of the `late_claims` has not joined there either.
     """
-    signs = Counter(node.metadata.labels.get(ZONE) for node in nodes if _is_unreachable(node))
+    signs = Counter(node.metadata.labels.get(ZONE) for node in nodes if is_unreachable(node))
     if not signs:
         return set()
-    working_zones = {node.metadata.labels.get(ZONE) for node in nodes if not _is_unreachable(node)}
+    working_zones = {node.metadata.labels.get(ZONE) for node in nodes if not is_unreachable(node)}
     if not working_zones:
         return set()
     signs.update(signs.keys() & {claim.metadata.labels.get(ZONE) for claim in late_claims})
@@ -46,7 +46,3 @@ def _late_claims(loaded: LoadedCluster) -> Iterable[NodeClaim]:
     for claim in records.store.all(NodeClaim):
         if not claim.status.node_name and records.is_older(_USUAL_REGISTRATION, claim.metadata.creation_timestamp):
             yield claim
-
-
-def _is_unreachable(node: Node) -> bool:
-    return any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)

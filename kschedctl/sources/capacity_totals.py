@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import ResourceList, TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import ResizeRules, Resources, add_resources, pod_requests_with_status
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
@@ -21,7 +21,7 @@ def allocatable_total(objects: Iterable[TopLevel]) -> Resources:
     total_resources: Resources = {}
     for obj in objects:
         if isinstance(obj, Node):
-            add_resources(total_resources, _parse_quantities(obj.status.allocatable or obj.status.capacity))
+            add_resources(total_resources, _parse_quantities(allocatable_of(obj)))
     return total_resources
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kschedctl.errors import InputError, KschedError
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.storage import CsiNode
 from kschedctl.observer import Observer
 from kschedctl.sources.document import raise_all
@@ -53,5 +53,5 @@ def load_nodes_with_drivers(path: str) -> list[tuple[Node, CsiNode | None]]:
 def warn_without_pod_limit(templates: Iterable[Node], observer: Observer) -> None:
     """Name the missing field of a node type that a search would otherwise drop without a reason."""
     for node in templates:
-        if "pods" not in (node.status.allocatable or node.status.capacity):
+        if "pods" not in allocatable_of(node):
             observer.warning(f"no pod fits on Node {node.name}: add status.allocatable.pods to it, such as 110")

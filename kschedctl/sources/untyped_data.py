@@ -46,3 +46,12 @@ def scalars_in(data: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any
             yield from scalars_in(child, (*path, key))
     elif data is not None:
         yield path, data
+
+
+def overlay(base: Any, top: Any) -> Any:
+    """Merge `top` over `base` recursively. Lists of the same length are merged by position."""
+    if isinstance(base, dict) and isinstance(top, dict):
+        return base | {name: overlay(base.get(name), value) for name, value in top.items()}
+    if isinstance(base, list) and isinstance(top, list) and len(base) == len(top):
+        return list(map(overlay, base, top))
+    return top

@@ -264,7 +264,7 @@ class Contradictions:
         if is_on_node and not self._has_recovered(node, created):
             return [node]
         if _IMAGE_FAILURE.search(record.reason):
-            statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+            statuses = pod.status.all_container_statuses
             names = {status.name for status in statuses if _IMAGE_FAILURE.search(status.waiting_reason)}
             images = [
                 Scope("Image", pod.namespace, container.image)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet, StatefulSet
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import TERMINATION_GRACE
-from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
+from kschedctl.simulation.nodes import tolerates_forever
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.records import (
     STARTING_REASONS,

@@ -17,10 +17,10 @@ from kschedctl.objects.wording import Wording
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.start_wording import start_wording
-from kschedctl.workloads import daemon_set_update, stateful_set_update
+from kschedctl.workloads import stateful_set_update
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import REVISION_LABEL, pod_ordinal
-from kschedctl.workloads.workload import is_status_outdated, key_of
+from kschedctl.workloads.workload import is_status_outdated, key_of, uses_on_delete_strategy
 
 OLD_REVISION: Final = "OldRevision"
 """The rule of such a reason. A pending pod's cause has the same code."""
@@ -72,13 +72,11 @@ def stuck_revision(
 
 def _is_left_behind(pod: Pod, controller: StatefulSet | DaemonSet) -> bool:
     if isinstance(controller, DaemonSet):  # its status names no revision
-        return daemon_set_update.uses_on_delete_strategy(controller) and bool(
-            _new_images(pod, controller.spec.template.spec)
-        )
+        return uses_on_delete_strategy(controller) and bool(_new_images(pod, controller.spec.template.spec))
     latest = controller.status.update_revision
     if not latest or pod.metadata.labels.get(REVISION_LABEL, latest) == latest:
         return False
-    if stateful_set_update.uses_on_delete_strategy(controller):
+    if uses_on_delete_strategy(controller):
         return True
     is_updated = stateful_set_update.is_deleted_by_update(controller, pod_ordinal(pod.name))
     return is_updated and stateful_set_update.keeps_pending_pods(controller)
@@ -89,7 +87,7 @@ def _may_be_corrected(records: Records, pod: Pod, controller: StatefulSet | Daem
         return isinstance(controller, StatefulSet) and _has_never_become_ready(records, pod, controller)
     if not _IMAGE_FAILURE.search(failure.reason):
         return bool(_SPEC_FAILURE.search(failure.text))
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    statuses = pod.status.all_container_statuses
     failing = {status.name for status in statuses if _IMAGE_FAILURE.search(status.waiting_reason)}
     images = {container.image for container in pod.spec.all_containers if container.name in failing}
     return images.isdisjoint(container.image for container in controller.spec.template.spec.all_containers)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.workloads.workload import uses_on_delete_strategy as uses_on_delete_strategy
 
 
 class DaemonUpdateLimits(NamedTuple):
@@ -19,12 +20,6 @@ class DaemonUpdateLimits(NamedTuple):
 
     unavailable: int
     surge: int
-
-
-def uses_on_delete_strategy(daemon_set: DaemonSet) -> bool:
-    """Return whether the update strategy is OnDelete."""
-    strategy = daemon_set.spec.update_strategy
-    return strategy is not None and strategy.type == "OnDelete"
 
 
 def update_limits(daemon_set: DaemonSet, desired_pod_count: int) -> DaemonUpdateLimits:

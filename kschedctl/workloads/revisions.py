@@ -11,7 +11,6 @@ from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaS
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import (
     CHANGED_DIGEST,
@@ -21,7 +20,7 @@ from kschedctl.workloads.replica_sets import (
 )
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
-from kschedctl.workloads.workload import Workload, WorkloadKey
+from kschedctl.workloads.workload import Workload, WorkloadKey, uses_on_delete_strategy
 
 _GENERATION_LABEL: Final = "pod-template-generation"
 
@@ -50,11 +49,10 @@ def outdated_pods(
 
 def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> Deployment | None:
     """Return a pod's Deployment if that is rolling out another template than the pod's."""
-    owner = pod.metadata.controller
-    replica_set = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name)) if owner else None
-    if not isinstance(replica_set, ReplicaSet) or (owner := replica_set.metadata.controller) is None:
+    replica_set = _controller_of(pod, find_workload)
+    if not isinstance(replica_set, ReplicaSet):
         return None
-    deployment = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    deployment = _controller_of(replica_set, find_workload)
     if not isinstance(deployment, Deployment) or is_paused(deployment):
         return None
     return None if is_same_template(deployment.spec.template, replica_set.spec.template) else deployment
@@ -62,14 +60,18 @@ def superseding_deployment(pod: Pod, find_workload: Callable[[WorkloadKey], Work
 
 def superseding_cron_job(pod: Pod, find_workload: Callable[[WorkloadKey], Workload | None]) -> CronJob | None:
     """Return a pod's CronJob if its next Job would have another pod spec than the pod's Job."""
-    owner = pod.metadata.controller
-    job = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name)) if owner else None
-    if not isinstance(job, Job) or (owner := job.metadata.controller) is None:
+    job = _controller_of(pod, find_workload)
+    if not isinstance(job, Job):
         return None
-    cron_job = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    cron_job = _controller_of(job, find_workload)
     if isinstance(cron_job, CronJob) and cron_job.spec.job_template.spec.template.spec != job.spec.template.spec:
         return cron_job
     return None
+
+
+def _controller_of(obj: Pod | Workload, find_workload: Callable[[WorkloadKey], Workload | None]) -> Workload | None:
+    owner = obj.metadata.controller
+    return find_workload(WorkloadKey(owner.kind, obj.namespace, owner.name)) if owner else None
 
 
 def rolled_back_pods(daemon_set: DaemonSet, live: DaemonSet, pods: Sequence[Pod]) -> list[Pod]:

@@ -52,6 +52,6 @@ def selects_by_name(spec: PodSpec) -> bool:
 
 def selected_label_keys(spec: PodSpec) -> set[str]:
     """Return the node label keys in a pod's node selector and required node affinity."""
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    terms = affinity.required.node_selector_terms if affinity and affinity.required else ()
+    affinity = required_node_affinity(spec)
+    terms = affinity.node_selector_terms if affinity else ()
     return {*(spec.node_selector or ()), *(rule.key for term in terms for rule in term.match_expressions)}

@@ -145,3 +145,9 @@ def setting_of(key: WorkloadKey, *path: str | int) -> Setting:
 def is_scaled_to_zero(workload: Workload | None) -> bool:
     """Return whether a workload wants no replicas."""
     return isinstance(workload, Deployment | StatefulSet) and replica_count(workload) == 0
+
+
+def uses_on_delete_strategy(workload: StatefulSet | DaemonSet) -> bool:
+    """Return whether the update strategy is OnDelete."""
+    strategy = workload.spec.update_strategy
+    return strategy is not None and strategy.type == "OnDelete"

@@ -12,7 +12,7 @@ from kschedctl.autoscaling.results import GroupBackoff, NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerStatus
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node import Node, Taint, allocatable_of
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
@@ -137,7 +137,7 @@ def node_capacity(node: Node) -> dict[str, int]:
 
 def node_allocatable(node: Node) -> dict[str, int]:
     """Return a node's allocatable resources in scheduler units."""
-    return _to_scheduler_units(node.status.allocatable or node.status.capacity)
+    return _to_scheduler_units(allocatable_of(node))
 
 
 def _to_scheduler_units(resources: ResourceList) -> dict[str, int]:

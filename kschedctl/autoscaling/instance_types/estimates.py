@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
 from kschedctl.objects.meta import RawQuantity, ResourceList
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.node_types import NodeReservation, Tiers, pod_limit_cap
 
@@ -138,11 +138,6 @@ def _for_version_of(node: Node, reservation: NodeReservation) -> NodeReservation
     since, memory_by_pods = reservation.later_memory_by_pods
     is_later = (int(version[1]), int(version[2])) >= since
     return replace(reservation, memory_by_pods=memory_by_pods) if is_later else reservation
-
-
-def allocatable_of(node: Node) -> ResourceList:
-    """Return a node's allocatable resources, which default to its capacity."""
-    return node.status.allocatable or node.status.capacity
 
 
 def pod_limit(node: Node) -> int:

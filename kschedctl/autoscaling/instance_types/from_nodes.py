@@ -19,7 +19,7 @@ from kschedctl.autoscaling.instance_types.model import (
     Offering,
 )
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import ARCH, OS, REGION
@@ -85,7 +85,7 @@ def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = No
 
 def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
     """Return the figures for which `InstanceType.allocatable` equals the node's."""
-    allocatable = node.status.allocatable or node.status.capacity
+    allocatable = allocatable_of(node)
     usable = {name: parse_quantity(quantity) for name, quantity in allocatable.items()}
     for name in usable:
         if name.startswith("hugepages-") and "memory" in usable:
@@ -104,5 +104,5 @@ def _offering(node: Node) -> Offering:
 
 
 def _resource_count(node: Node) -> int:
-    allocatable = node.status.allocatable or node.status.capacity
+    allocatable = allocatable_of(node)
     return sum(not parse_quantity(quantity).is_zero for quantity in allocatable.values())

@@ -10,7 +10,7 @@ from kschedctl.autoscaling.karpenter.resources import Amounts, parse_amounts
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
 from kschedctl.objects.meta import ResourceList, TopLevel
-from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node import Node, Taint, allocatable_of
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
@@ -85,7 +85,7 @@ class StateNode:
     @cached_property
     def allocatable(self) -> Amounts:
         """The resources for its pods."""
-        reported_resources = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
+        reported_resources = allocatable_of(self.node) if self.node else {}
         return self._with_expected_resources(reported_resources, self.claim.status.allocatable if self.claim else {})
 
     def _with_expected_resources(self, reported: ResourceList, estimated: ResourceList) -> Amounts:

@@ -278,7 +278,7 @@ def _refers_to(pod: AdmittedPod, claim: ResourceClaim) -> bool:
 
 def _extended_request_containers(pod: AdmittedPod, request: str) -> tuple[str, ...]:
     """Return the container for which a request of the extended resource claim was generated."""
-    containers = enumerate((*pod.spec.init_containers, *pod.spec.containers))
+    containers = enumerate(pod.spec.all_containers)
     return tuple(container.name for i, container in containers if request.startswith(f"container-{i}-"))
 
 
@@ -287,7 +287,7 @@ def _containers_by_claim(claims: PodClaims, request: str | None = None) -> Mappi
     pod = claims.pod
     claim_names = _claim_names(pod)
     container_names_by_claim: dict[str, tuple[str, ...]] = {}
-    for container in (*pod.spec.init_containers, *pod.spec.containers):
+    for container in pod.spec.all_containers:
         for container_claim in container.resources.claims:
             claim_name = claim_names.get(container_claim.name)
             if claim_name is not None and (request is None or container_claim.request in ("", request)):

@@ -42,7 +42,7 @@ class ExtenderClient(Struct, frozen=True):
         return any(
             not managed_resources.isdisjoint(container.resources.requests)
             or not managed_resources.isdisjoint(container.resources.limits)
-            for container in (*spec.init_containers, *spec.containers)
+            for container in spec.all_containers
         )
 
     def filter(self, pod: AdmittedPod, nodes: Sequence[Node]) -> FilterReply:

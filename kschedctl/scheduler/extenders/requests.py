@@ -10,6 +10,7 @@ import msgspec
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
 from kschedctl.objects.node import Node
+from kschedctl.sources.untyped_data import overlay
 
 Json = dict[str, Any]
 
@@ -23,16 +24,7 @@ def pod_json(pod: AdmittedPod) -> Json:
         spec["nodeName"] = pod.node_name
     metadata = msgspec.to_builtins(pod.metadata) | {"namespace": pod.namespace, "uid": pod.uid}
     pod_sections = {"metadata": metadata, "spec": spec, "status": msgspec.to_builtins(pod.status)}
-    return {name: _overlay(manifest.get(name), section) for name, section in pod_sections.items()}
-
-
-def _overlay(manifest: Any, decoded_value: Any) -> Any:
-    """Recursively overlay the manifest's values with the typed and defaulted ones."""
-    if isinstance(manifest, dict) and isinstance(decoded_value, dict):
-        return manifest | {name: _overlay(manifest.get(name), item) for name, item in decoded_value.items()}
-    if isinstance(manifest, list) and isinstance(decoded_value, list) and len(manifest) == len(decoded_value):
-        return list(map(_overlay, manifest, decoded_value))
-    return decoded_value
+    return {name: overlay(manifest.get(name), section) for name, section in pod_sections.items()}
 
 
 def node_json(node: Node) -> Json:

@@ -76,7 +76,7 @@ class ImageLocality(Plugin[None, Ints]):
 
 def pod_image_names(spec: PodSpec, volume_mode: ImageVolumes) -> list[str]:
     """Return the images of a pod by their names on nodes; an image that is used twice counts twice."""
-    image_names = [container.image for container in (*spec.init_containers, *spec.containers)]
+    image_names = [container.image for container in spec.all_containers]
     if volume_mode is not ImageVolumes.IGNORED:
         image_names += image_volumes(spec)
     return [normalized_image_name(image_name) for image_name in image_names]

@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.objects.node import is_unreachable
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.storage import (
     CsiDriver,
@@ -18,7 +19,6 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeAttachment,
 )
-from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.claims import ClaimKey
@@ -71,8 +71,7 @@ class ClaimUsers:
             for row, holder in self._holders(key).items():
                 if row != node:
                     holder_node = cluster.nodes.objects[row]
-                    is_unreachable = any(taint.key == UNREACHABLE_TAINT for taint in holder_node.spec.taints)
-                    is_leaving = holder.pod.is_terminating and not is_unreachable
+                    is_leaving = holder.pod.is_terminating and not is_unreachable(holder_node)
                     is_certain = bool(requires_attachment(cluster, *key)) and not is_leaving
                     node_name = cluster.nodes.names[node] if node >= 0 else ""
                     return AttachConflict(pod, node_name, key.name, holder, holder_node.name, is_certain)

@@ -16,11 +16,11 @@ from kschedctl.scheduler.cache.pod_group_members import pod_group_key
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.simulation.bulk.node_copies import (
     MAX_HYPOTHETICAL_ROWS,
     NODE_LOCAL_READS,
     ReplicaGroup,
+    active_filters,
     count_leading_true,
     count_sets_that_fit,
     rows_with_added_pods,
@@ -401,9 +401,7 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
     if session.scheduler.extenders.interested_clients(pod.pod):
         return None  # an extender sees all nodes together
     pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
-    filter_plugins = [
-        plugin for plugin in framework.plugins_at(ExtensionPoint.FILTER) if plugin.name not in pre_filter_phase.skipped
-    ]
+    filter_plugins = active_filters(framework, pre_filter_phase)
     if pre_filter_phase.status is not None or any(
         plugin.spec.reads not in NODE_LOCAL_READS for plugin in filter_plugins
     ):

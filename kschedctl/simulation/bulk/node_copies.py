@@ -169,7 +169,7 @@ class _RepeatedCycle(Struct, frozen=True):
             return cls(framework, pre_filter_phase)
         scorers = _node_local_scorers(session, framework, pre_filter_phase, pod, feasible_rows)
         if scorers is None or any(
-            plugin.spec.reads not in NODE_LOCAL_READS for plugin in _active_filters(framework, pre_filter_phase)
+            plugin.spec.reads not in NODE_LOCAL_READS for plugin in active_filters(framework, pre_filter_phase)
         ):
             return None
         return cls(framework, pre_filter_phase, scorers)
@@ -183,7 +183,8 @@ class _RepeatedCycle(Struct, frozen=True):
         return int(count_leading_true(is_row_unchanged[np.newaxis, :])[0])
 
 
-def _active_filters(framework: Framework, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
+def active_filters(framework: Framework, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
+    """Return the filter plugins that PreFilter has not skipped."""
     return [
         plugin for plugin in framework.plugins_at(ExtensionPoint.FILTER) if plugin.name not in pre_filter_phase.skipped
     ]
@@ -197,7 +198,7 @@ def _depends_on_counts(framework: Framework, pre_filter_phase: PreFilterPhase) -
         and all(plugin.name in pre_filter_phase.skipped for plugin in binding_plugins)
         and all(
             plugin.spec.reads in NODE_LOCAL_READS or framework.tracks_pod_changes(plugin, pre_filter_phase)
-            for plugin in _active_filters(framework, pre_filter_phase)
+            for plugin in active_filters(framework, pre_filter_phase)
         )
     )
 

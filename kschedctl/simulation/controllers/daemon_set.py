@@ -24,7 +24,8 @@ from kschedctl.workloads.daemon_set import (
     should_run_on,
     with_daemon_tolerations,
 )
-from kschedctl.workloads.daemon_set_update import update_limits, uses_on_delete_strategy
+from kschedctl.workloads.daemon_set_update import update_limits
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
 class DaemonSetController(Controller):

@@ -41,7 +41,7 @@ from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import is_recorded_empty
-from kschedctl.simulation.records import Records, loaded_records
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.store import Key, Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.simulation.zone_outages import zones_down_in
@@ -278,7 +278,7 @@ def _stuck_claim_reason(api_state: ApiState, state_node: StateNode) -> NoScaleUp
         return None
     failed = {condition.type: condition for condition in claim.status.conditions if condition.status != "True"}
     condition = failed.get("Registered") or failed.get("Initialized")
-    records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
+    records = loaded_records(loaded)
     if condition is None or (age := records.age(claim.metadata.creation_timestamp) or 0) < _STARTUP_TIMEOUT:
         return None
     instance_type = claim.metadata.labels.get("node.kubernetes.io/instance-type", "its instance type")

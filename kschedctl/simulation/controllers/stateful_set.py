@@ -14,12 +14,8 @@ from kschedctl.simulation.replicas import create_missing_pods
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.stateful_set_update import (
-    condemned_to_delete,
-    replicas_to_update,
-    update_partition,
-    uses_on_delete_strategy,
-)
+from kschedctl.workloads.stateful_set_update import condemned_to_delete, replicas_to_update, update_partition
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
 class StatefulSetClaimController(Controller):

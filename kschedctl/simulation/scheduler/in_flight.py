@@ -11,7 +11,7 @@ from typing import Final
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.scheduler.cache.pod_group_members import pod_group_key
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
@@ -24,7 +24,6 @@ from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
 from kschedctl.scheduler.queue.pod_groups import GANG_PLUGIN
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, TERMINATION_GRACE, ShutdownMode
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.pod_groups import GROUP_GATED_MESSAGE
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop

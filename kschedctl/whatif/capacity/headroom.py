@@ -11,8 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
 from kschedctl.simulation.api_state import ApiState
@@ -63,7 +62,7 @@ def check_resources(headroom: Sequence[Headroom], nodes: Sequence[Node]) -> None
     Raises:
         UsageError: There are nodes, but none has the resource.
     """
-    known_resources = sorted({resource_name for node in nodes for resource_name in _allocatable(node)})
+    known_resources = sorted({resource_name for node in nodes for resource_name in allocatable_of(node)})
     for reservation in headroom:
         if nodes and reservation.resource not in known_resources:
             raise UsageError(
@@ -107,7 +106,7 @@ def reserve_headroom(api_state: ApiState, headroom: Sequence[Headroom]) -> None:
 
 def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
     """Subtract the headroom from one node's allocatable resources."""
-    allocatable = dict(_allocatable(node))
+    allocatable = dict(allocatable_of(node))
     for reservation in headroom:
         if (resource := reservation.resource) not in allocatable:
             continue
@@ -119,7 +118,3 @@ def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
             remaining_amount = max(allocatable_amount - to_resource_units(resource, reservation.amount), 0)
         allocatable[resource] = f"{remaining_amount}m" if resource == "cpu" else remaining_amount
     return replace(node, status=replace(node.status, allocatable=allocatable))
-
-
-def _allocatable(node: Node) -> ResourceList:
-    return node.status.allocatable or node.status.capacity

@@ -33,7 +33,7 @@ from kschedctl.objects.security_fields import security_fields, security_template
 from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest, ignored_fields
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.untyped_data import mapping_at, overlay
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.replica_sets import CHANGED_DIGEST
@@ -64,19 +64,11 @@ def known_document(obj: TopLevel, written: Mapping[str, Any]) -> dict[str, Any]:
                 container.pop("volumeMounts", None)
         if isinstance(spec, ManifestPodSpec | PatchedPodSpec):
             source = spec.written if isinstance(spec, ManifestPodSpec) else spec.known
-            template["spec"] = _overlay(source.get("spec"), template.get("spec", {}))
+            template["spec"] = overlay(source.get("spec"), template.get("spec", {}))
         elif isinstance(obj, WORKLOAD_TYPES) and (security := security_template(pod_template(obj))):
             fields = {name: value for name, value in security["spec"].items() if name != "volumes" and value != []}
-            template["spec"] = _overlay(fields, template.get("spec", {}))
+            template["spec"] = overlay(fields, template.get("spec", {}))
     return dict(_with_omitted(type(obj), written, document, ()))
-
-
-def _overlay(base: Any, top: Any) -> Any:
-    if isinstance(base, dict) and isinstance(top, dict):
-        return base | {name: _overlay(base.get(name), value) for name, value in top.items()}
-    if isinstance(base, list) and isinstance(top, list) and len(base) == len(top):
-        return list(map(_overlay, base, top))
-    return top
 
 
 def _with_omitted(kind: type[TopLevel], written: Any, current: Any, path: FieldPath) -> Any:
@@ -220,10 +212,10 @@ def _security(old: PodTemplateSpec, edit: PartialDocument) -> str:
         if fields == old_fields:
             return ""
         # The live settings are unknown, so only what the patch wrote can be at fault.
-        fields = _overlay(_SAFE_POD, fields)
+        fields = overlay(_SAFE_POD, fields)
         for name in fields.keys() & CONTAINER_LISTS:
             fields[name] = [
-                container if edit.is_whole(("spec", name, index)) else _overlay(_SAFE_CONTAINER, container)
+                container if edit.is_whole(("spec", name, index)) else overlay(_SAFE_CONTAINER, container)
                 for index, container in enumerate(fields[name])
             ]
     elif not edit.is_whole(("spec", "volumes")):

@@ -15,7 +15,6 @@ from kschedctl.autoscaling.instance_types.catalogue import CatalogueEntry
 from kschedctl.autoscaling.instance_types.estimates import (
     Bound,
     Estimate,
-    allocatable_of,
     capped_pod_limit,
     estimate_allocatable,
     estimate_pod_limit,
@@ -28,7 +27,7 @@ from kschedctl.autoscaling.instance_types.new_node import build_csi_node
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node import Node, Taint, allocatable_of
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.node_selection import did_you_mean, select_nodes
 from kschedctl.objects.phrases import format_names

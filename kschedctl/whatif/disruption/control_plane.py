@@ -6,10 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Set
 from typing import Final
 
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads.controllers import is_static_pod

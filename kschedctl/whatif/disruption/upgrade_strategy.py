@@ -12,7 +12,7 @@ from msgspec import Struct
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.node_upgrades import GENERIC_STRATEGY, UPGRADE_STRATEGIES, UpgradeStrategy
@@ -131,7 +131,7 @@ def _resolve_count(count_or_percent: int | str | None, pool_size: int) -> int | 
 
 
 def _node_size(node: Node) -> list[int]:
-    resources = node.status.allocatable or node.status.capacity
+    resources = allocatable_of(node)
     return [parse_quantity(resources.get(resource_name, "0")).nano for resource_name in ("cpu", "memory")]
 
 

@@ -12,11 +12,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import parse_quantity

@@ -10,9 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES

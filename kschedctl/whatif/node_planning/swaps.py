@@ -11,9 +11,8 @@ from collections.abc import Sequence
 from math import inf
 from typing import Final
 
-from kschedctl.autoscaling.instance_types.estimates import allocatable_of
 from kschedctl.objects.dra import ResourceSlice
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import parse_quantity

@@ -39,10 +39,10 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
+from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
-from kschedctl.workloads.workload import is_scaled_to_zero
+from kschedctl.workloads.workload import is_scaled_to_zero, uses_on_delete_strategy
 
 _RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 
@@ -241,10 +241,8 @@ def has_rollouts(workload: Workload | None) -> bool:
     match workload:
         case Deployment():
             return not is_paused(workload)
-        case StatefulSet():
-            return not stateful_set_update.uses_on_delete_strategy(workload)
-        case DaemonSet():
-            return not daemon_set_update.uses_on_delete_strategy(workload)
+        case StatefulSet() | DaemonSet():
+            return not uses_on_delete_strategy(workload)
     return isinstance(workload, CronJob) and not workload.spec.suspend
 
 

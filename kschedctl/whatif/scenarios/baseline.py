@@ -7,6 +7,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
@@ -123,7 +124,4 @@ def _requests(tracked_pod: TrackedPod) -> dict[str, int]:
 
 def by_workload(tracked_pods: Iterable[TrackedPod]) -> dict[WorkloadKey, list[TrackedPod]]:
     """Group pods by their workloads."""
-    pods_by_workload: dict[WorkloadKey, list[TrackedPod]] = {}
-    for tracked_pod in tracked_pods:
-        pods_by_workload.setdefault(tracked_pod.workload, []).append(tracked_pod)
-    return pods_by_workload
+    return group_pairs((pod.workload, pod) for pod in tracked_pods)

@@ -8,12 +8,12 @@ from functools import cached_property
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.node import is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath

@@ -183,9 +183,7 @@ def _preemption_finding(eviction: PreemptedPod, context: CheckContext) -> Violat
 
 
 def _by_workload_and_reason(tracked_pods: Sequence[TrackedPod]) -> list[list[TrackedPod]]:
-    pods_by_cause: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
-    for pod in tracked_pods:
-        pods_by_cause.setdefault((pod.workload, pod.cause, pod.was_pending), []).append(pod)
+    pods_by_cause = group_pairs(((pod.workload, pod.cause, pod.was_pending), pod) for pod in tracked_pods)
     return list(pods_by_cause.values())
 
 

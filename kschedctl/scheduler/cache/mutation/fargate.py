@@ -15,7 +15,7 @@ from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
 from kschedctl.objects.pod_requests import PODS, container_totals, parse_quantities
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.selectors import lenient_node_terms
+from kschedctl.objects.selectors import lenient_node_terms, required_node_affinity
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.platforms import EKS_COMPUTE_TYPE, EKS_FARGATE, FARGATE
 from kschedctl.workloads.workload import WorkloadKey
@@ -100,14 +100,14 @@ def _other_labels(pod: AdmittedPod) -> dict[str, str | None]:
         for key, value in (pod.spec.node_selector or {}).items()
         if value != labels.get(key) and not (key == HOSTNAME and is_pinned_to_fargate(pod))
     }
-    affinity = pod.spec.affinity.node_affinity if pod.spec.affinity else None
+    affinity = required_node_affinity(pod.spec)
     differences_by_term = [
         {
             expression.key: None if expression.accepts(None) else next(iter(expression.values), "")
             for expression in term.expressions
             if not expression.accepts(labels.get(expression.key, "" if expression.key == HOSTNAME else None))
         }
-        for term in (lenient_node_terms(affinity.required) if affinity and affinity.required else ())
+        for term in (lenient_node_terms(affinity) if affinity else ())
     ]
     return selected | min(differences_by_term, key=len, default={})
 

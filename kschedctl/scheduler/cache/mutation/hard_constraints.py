@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.constraints import Affinity, PodAffinityTerm, TopologySpreadConstraint
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.selectors import required_node_affinity
 
 HardConstraint = tuple[str, bytes]
 """A description for reports, and the content to compare."""
@@ -24,8 +25,8 @@ def hard_constraints(spec: PodSpec, *, is_pinned: bool) -> frozenset[HardConstra
 
 def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
     affinity = spec.affinity or Affinity()
-    if affinity.node_affinity and affinity.node_affinity.required:
-        terms = affinity.node_affinity.required.node_selector_terms
+    if required := required_node_affinity(spec):
+        terms = required.node_selector_terms
         if is_pinned:
             terms = tuple(replace(term, match_fields=()) for term in terms if term.match_expressions)
         if terms:

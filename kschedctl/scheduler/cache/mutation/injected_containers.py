@@ -43,7 +43,7 @@ def observed_injections(objects: Sequence[TopLevel]) -> list[Injection]:
                 continue
             pod = sample.pod
             own_names = containers_by_name(sample.template)
-            for container in (*pod.spec.init_containers, *pod.spec.containers):
+            for container in pod.spec.all_containers:
                 if container.name not in own_names:
                     webhooks = likely_injectors(index.store, namespace, pod.metadata.labels, container.name)
                     injections.setdefault((container.name, webhooks), Injection(container, pod, webhooks))

@@ -14,7 +14,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.pod_requests import CPU, MEMORY
+from kschedctl.objects.pod_requests import CPU, MEMORY, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.workload_autoscalers import (
     VerticalPodAutoscaler,
@@ -206,4 +206,4 @@ def _resize_container(
 
 
 def _to_resource_units(resource: str, amount: RawQuantity) -> int:
-    return parse_quantity(amount).milli_value() if resource == CPU else parse_quantity(amount).value()
+    return to_resource_units(resource, parse_quantity(amount))

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.selectors import aggregate_errors
 from kschedctl.scheduler.framework.versions.behavior import GroupCycle
 from kschedctl.scheduler.framework.versions.supported import SUPPORTED
 from kschedctl.scheduler.framework.versions.version import Version
@@ -79,7 +80,7 @@ def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxy
         _check_override(version, gate_name, gate_value)
     enabled_gates = frozenset(name for name, gate in version.gates.items() if overrides.get(name, gate.default))
     if dependency_errors := list(_dependency_errors(version, enabled_gates)):
-        error_message = dependency_errors[0] if len(dependency_errors) == 1 else f"[{', '.join(dependency_errors)}]"
+        error_message = aggregate_errors(dependency_errors)
         raise UsageError(error_message, hint="kube-scheduler would refuse to start with these feature gates.")
     return FeatureGates(version, enabled_gates)
 

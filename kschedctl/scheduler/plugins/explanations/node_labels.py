@@ -9,7 +9,7 @@ from msgspec import Struct
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import COMPARISON_OPERATORS, Requirement, lenient_node_terms
+from kschedctl.objects.selectors import COMPARISON_OPERATORS, Requirement, lenient_node_terms, required_node_affinity
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 _NO_TERMS_MESSAGE = "Required node affinity has no terms, so it matches no node"
@@ -45,7 +45,7 @@ def label_mismatches(spec: PodSpec, labels: dict[str, str], node_name: str) -> l
         for key, value in (spec.node_selector or {}).items()
         if labels.get(key) != value
     ]
-    required_selector = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    required_selector = required_node_affinity(spec)
     if required_selector is None:
         return selector_mismatches
     if not any(term.match_expressions or term.match_fields for term in required_selector.node_selector_terms):

@@ -9,6 +9,7 @@ from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+from kschedctl.scheduler.volumes.attachments import may_attach
 from kschedctl.scheduler.volumes.claims import claim_key, claim_uses
 from kschedctl.scheduler.volumes.csi_migration import MIGRATED_PLUGINS_ANNOTATION, in_tree_plugin
 from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
@@ -114,8 +115,7 @@ VOLUME_ZONE_INTERESTS = (
 
 def _deleted_pod_had_attachable_volumes(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the deleted pod had volumes that count toward attach limits."""
-    volumes = event.old.pod.spec.volumes
-    return any(volume.persistent_volume_claim or volume.ephemeral or in_tree_plugin(volume) for volume in volumes)
+    return may_attach(event.old.pod)
 
 
 def _is_schedulable_after_volume_attachment_deleted(

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.simulation.records import Record, Records
+from kschedctl.simulation.records import Record, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, NodeScaleDown
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
@@ -28,7 +28,7 @@ def with_records(results: Sequence[NodeScaleDown], session: Session, *, is_chang
     loaded = session.autoscaling.loaded
     options = session.scheduler.options
     record_by_node: dict[str, Record] = {}
-    for record in loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers)).events(*_REASONS):
+    for record in loaded_records(loaded).events(*_REASONS):
         if record.subject.kind == "Node":
             record_by_node.setdefault(record.subject.name, record)
     if is_changed and any(result.node in record_by_node for result in results):
