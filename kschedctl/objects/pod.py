@@ -5,7 +5,7 @@ from typing import Final, Self
 
 from msgspec.structs import replace
 
-from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
+from kschedctl.objects.constraints import Affinity, PodAffinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
 from kschedctl.objects.pod_volumes import Volume
@@ -100,6 +100,16 @@ class PodSpec(KubeObject, frozen=True):
     def all_containers(self) -> tuple[Container, ...]:
         """The init containers, followed by the containers."""
         return (*self.init_containers, *self.containers)
+
+    @property
+    def claim_names(self) -> list[str]:
+        """The PVCs that its volumes name, which excludes those of ephemeral volumes."""
+        return [source.claim_name for volume in self.volumes if (source := volume.persistent_volume_claim)]
+
+    @property
+    def anti_affinity(self) -> PodAffinity:
+        """`affinity.podAntiAffinity`, which has no terms if it is unset."""
+        return (self.affinity.pod_anti_affinity if self.affinity else None) or PodAffinity()
 
     def memory_limit_of(self, container_name: str) -> RawQuantity | None:
         """Return a container's own memory limit, if it has one."""

@@ -76,8 +76,7 @@ def is_guessed(task: TrackedPod, store: Store, loaded_store: Store) -> bool:
     owner = task.pod.metadata.controller
     if task.origin is not PodOrigin.DISPLACED or owner is None or kind_of(owner.api_version, owner.kind):
         return False
-    claims = (volume.persistent_volume_claim for volume in pod.spec.volumes)
-    keys = [(PersistentVolumeClaim, claim.claim_name, pod.namespace) for claim in claims if claim]
+    keys = [(PersistentVolumeClaim, name, pod.namespace) for name in pod.spec.claim_names]
     return not task.running_on or any(loaded_store.find(*key) and not store.find(*key) for key in keys)
 
 

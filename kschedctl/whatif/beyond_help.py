@@ -77,8 +77,7 @@ def is_pinned(pod: Pod, node: str, store: ApiState, zones: Collection[str] = ())
     def names_place(rule: Requirement) -> bool:  # each storage driver has its own label keys
         return names_host(rule) or set(rule.values) <= (set(zones) if rule.key.endswith("zone") else {node})
 
-    lasting = {source.claim_name for volume in pod.spec.volumes if (source := volume.persistent_volume_claim)}
-    volumes = (terms for claim, terms in volume_affinities(pod, store.find) if claim in lasting)
+    volumes = (terms for claim, terms in volume_affinities(pod, store.find) if claim in pod.spec.claim_names)
     affinity = required_node_affinity(pod.spec)
     return bool(
         node_demands(pod, store.find).pinned_node

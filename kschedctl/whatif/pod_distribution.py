@@ -138,9 +138,8 @@ def spread_rules(pod: Pod) -> Iterator[SpreadSetting]:
     """Yield a pod's spread constraints, and then its preferred anti-affinity terms."""
     for index, constraint in enumerate(pod.spec.topology_spread_constraints):
         yield SpreadSetting(constraint, ("topologySpreadConstraints", index))
-    anti_affinity = pod.spec.affinity.pod_anti_affinity if pod.spec.affinity else None
     path = ("affinity", "podAntiAffinity", "preferredDuringSchedulingIgnoredDuringExecution")
-    for index, preference in enumerate(anti_affinity.preferred if anti_affinity else ()):
+    for index, preference in enumerate(pod.spec.anti_affinity.preferred):
         yield SpreadSetting(preference.pod_affinity_term, (*path, index, "podAffinityTerm"))
 
 

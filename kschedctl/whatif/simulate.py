@@ -150,7 +150,7 @@ class SimulationResult:
                 "which frees their volumes"
                 for rollout in self.rollouts
                 for pod in (() if rollout.old else rollout.starting_pods[:1])
-                if any(volume.persistent_volume_claim for volume in pod.spec.volumes)
+                if pod.spec.claim_names
             ),
             *_batching_notes(scheduling_loop.hints_taken),
         ]

@@ -195,7 +195,7 @@ def _shows(live: PodSpec, wanted: PodSpec) -> bool:
     return (
         (wanted.node_selector or {}) == (live.node_selector or {})
         and _hard_rules(wanted) == _hard_rules(live)
-        and _claims(wanted) <= _claims(live)
+        and set(wanted.claim_names) <= set(live.claim_names)
         and _own_tolerations(wanted) == _own_tolerations(live)
         and wanted.priority_class_name in ("", live.priority_class_name)
         and (wanted.scheduler_name, wanted.runtime_class_name) == (live.scheduler_name, live.runtime_class_name)
@@ -219,10 +219,6 @@ def _hard_rules(spec: PodSpec) -> object:
     required = {kind: rules.get(REQUIRED_AFFINITY_FIELD) for kind, rules in affinity.items()}
     spread = [rule for rule in spec.topology_spread_constraints if rule.when_unsatisfiable != "ScheduleAnyway"]
     return {kind: terms for kind, terms in required.items() if terms}, spread
-
-
-def _claims(spec: PodSpec) -> set[str]:
-    return {volume.persistent_volume_claim.claim_name for volume in spec.volumes if volume.persistent_volume_claim}
 
 
 def _own_tolerations(spec: PodSpec) -> object:

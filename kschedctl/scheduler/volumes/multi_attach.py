@@ -175,8 +175,7 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
 
 def _claim_keys(spec: PodSpec, namespace: str) -> list[ClaimKey]:
     """Return the claims that a pod names."""
-    claim_sources = (volume.persistent_volume_claim for volume in spec.volumes)
-    return [ClaimKey(namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None]
+    return [ClaimKey(namespace, name) for name in spec.claim_names]
 
 
 def are_revisions(pod: PodRecord, other: PodRecord) -> bool:

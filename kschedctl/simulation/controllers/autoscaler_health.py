@@ -309,8 +309,7 @@ def _refusals(api_state: ApiState) -> dict[AutoscalerName, dict[object, tuple[Po
 def _replica_key(pod: Pod) -> object:
     """Replicas with their own PVCs may need different zones, so a refusal of one says nothing about another."""
     owner = pod.metadata.controller
-    claims = (volume.persistent_volume_claim for volume in pod.spec.volumes)
-    return pod.namespace, owner.name if owner else pod.name, *(claim.claim_name for claim in claims if claim)
+    return pod.namespace, owner.name if owner else pod.name, *pod.spec.claim_names
 
 
 def _node_requirements(pod: Pod) -> object:

@@ -39,7 +39,7 @@ class DeploymentRollout(WorkloadRollout):
         self._deployment = workload
         self._is_complete = False
         self._scaled_from = previous if previous and is_scaling_event(workload, previous) else None
-        self._has_claims = any(v.persistent_volume_claim for v in workload.spec.template.spec.volumes)
+        self._has_claims = bool(workload.spec.template.spec.claim_names)
 
     def step(self) -> bool:
         """Sync the Deployment. Changes follow the apply, so the pods that they delete are available at first."""

@@ -244,8 +244,7 @@ def is_fixed_store(workload: ReplicatedWorkload) -> bool:
         return False
     template = pod_template(workload)
     spec = template.spec
-    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
-    terms = anti_affinity.required if anti_affinity else ()
+    terms = spec.anti_affinity.required
     avoids_itself = any(lenient_selector(term.label_selector).matches(template.metadata.labels) for term in terms)
     ports = (port for container in spec.containers for port in container.ports)
     return avoids_itself or any(port.host_port or spec.host_network for port in ports)

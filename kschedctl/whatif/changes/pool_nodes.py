@@ -157,4 +157,4 @@ class PoolNodes:
 
 
 def _has_claim(pod: Pod) -> bool:
-    return any(volume.persistent_volume_claim for volume in pod.spec.volumes)
+    return bool(pod.spec.claim_names)

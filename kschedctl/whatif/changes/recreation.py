@@ -99,6 +99,5 @@ def check_claims_unused(api_state: ApiState) -> None:
 
 
 def _holds(pod: Pod, claim_name: str) -> bool:
-    is_active = bool(pod.spec.node_name) and not pod.is_terminating and pod.status.phase not in ("Succeeded", "Failed")
-    sources = (volume.persistent_volume_claim for volume in pod.spec.volumes)
-    return is_active and any(source and source.claim_name == claim_name for source in sources)
+    is_active = bool(pod.spec.node_name) and not pod.is_terminating and not pod.is_terminal
+    return is_active and claim_name in pod.spec.claim_names

@@ -458,10 +458,7 @@ def _affects_one_node(pod: PodRecord, cluster: ClusterState) -> bool:
 
 def _ignores_revisions(spec: PodSpec) -> bool:
     """Return whether a pod's slots stay the same as its replicas move and change their revision."""
-    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
-    has_label_keys = anti_affinity and any(
-        term.match_label_keys or term.mismatch_label_keys for term in anti_affinity.required
-    )
+    has_label_keys = any(term.match_label_keys or term.mismatch_label_keys for term in spec.anti_affinity.required)
     return not has_label_keys and all(
         rule.when_unsatisfiable != DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints
     )

@@ -243,7 +243,7 @@ class UpgradeSimulation(DrainSimulation):
 
     def _can_wait(self, task: TrackedPod) -> bool:
         """Return whether a replica is tied to its place by a volume or a rule, while another one runs."""
-        is_tied = excludes_its_like(task) or any(volume.persistent_volume_claim for volume in task.pod.spec.volumes)
+        is_tied = excludes_its_like(task) or bool(task.pod.spec.claim_names)
         replicas = self.api_state.descendant_pods(task.workload)
         return task.pending and is_tied and any(map(self.api_state.is_available, replicas))
 

@@ -110,9 +110,7 @@ def is_one_per_node(pod_record: PodRecord) -> bool:
     """Return whether a host port or anti-affinity keeps two copies of a pod from sharing a node."""
     if pod_record.pod_class.ports:
         return True
-    affinity = pod_record.pod.spec.affinity
-    anti_affinity = affinity.pod_anti_affinity if affinity else None
-    for affinity_term in anti_affinity.required_during_scheduling_ignored_during_execution if anti_affinity else ():
+    for affinity_term in pod_record.pod.spec.anti_affinity.required:
         covers_own_namespace = (
             not affinity_term.namespaces and affinity_term.namespace_selector is None
         ) or pod_record.namespace in affinity_term.namespaces

@@ -292,7 +292,7 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Cont
         or tolerates_forever(spec, UNREACHABLE_NO_EXECUTE)
         or spec.resource_claims
         or spec.pod_group
-        or any(volume.persistent_volume_claim for volume in spec.volumes)
+        or bool(spec.claim_names)
         or any(affinity and affinity.required for affinity in affinities)
         or any(
             constraint.when_unsatisfiable == "DoNotSchedule" and constraint.topology_key in lost_domains

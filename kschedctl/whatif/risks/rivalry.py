@@ -85,8 +85,7 @@ def _is_on_its_own(record: PodRecord, kinds: Collection[PodRecord]) -> bool:
         return False
     if any(rule.when_unsatisfiable == DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints):
         return False
-    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
-    for term in anti_affinity.required if anti_affinity else ():
+    for term in spec.anti_affinity.required:
         selector = lenient_selector(term.label_selector)
         is_global = term.namespace_selector is not None
         others = (other for other in kinds if is_global or other.namespace in (term.namespaces or [record.namespace]))

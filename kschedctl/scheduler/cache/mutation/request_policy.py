@@ -74,8 +74,7 @@ def _has_deployment_safeguards(objects: Sequence[TopLevel]) -> bool:
 
 
 def _has_safeguard_spread(spec: PodSpec) -> bool:
-    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
-    preferred = anti_affinity.preferred if anti_affinity else ()
+    preferred = spec.anti_affinity.preferred
     anti_affinity_terms = [(term.pod_affinity_term.topology_key, term.weight) for term in preferred]
     spread_constraints = [
         (constraint.topology_key, constraint.max_skew, constraint.when_unsatisfiable)
