@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from kschedctl.admission.defaults import NAMESPACE_NAME_LABEL
 from kschedctl.objects.admission_policies import MatchResources
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.extensions import (
@@ -20,7 +21,6 @@ WEBHOOK_CONFIGURATIONS: Final[tuple[type[MutatingWebhookConfiguration | Validati
     MutatingWebhookConfiguration,
     ValidatingWebhookConfiguration,
 )
-_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 def intercepts_pod_create(webhook: Webhook, subresource: str = "") -> bool:
@@ -56,10 +56,12 @@ def may_select(
     selector = webhook.namespace_selector
     if namespace is None and selector is not None:
         selector = LabelSelector(
-            match_labels={key: value for key, value in selector.match_labels.items() if key == _NAME_LABEL},
-            match_expressions=tuple(entry for entry in selector.match_expressions if entry.key == _NAME_LABEL),
+            match_labels={key: value for key, value in selector.match_labels.items() if key == NAMESPACE_NAME_LABEL},
+            match_expressions=tuple(
+                entry for entry in selector.match_expressions if entry.key == NAMESPACE_NAME_LABEL
+            ),
         )
-    namespace_labels = {**(namespace.metadata.labels if namespace else {}), _NAME_LABEL: name}
+    namespace_labels = {**(namespace.metadata.labels if namespace else {}), NAMESPACE_NAME_LABEL: name}
     return selects(selector, namespace_labels) and selects(webhook.object_selector, labels)
 
 

@@ -14,7 +14,7 @@ from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.selectors import matches_required_node_affinity, required_node_affinity
+from kschedctl.objects.selectors import NODE_NAME_FIELD, matches_required_node_affinity, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.workloads.names import generated_names, template_hash
 from kschedctl.workloads.pod_template import pod_from_template
@@ -23,7 +23,6 @@ from kschedctl.workloads.workload import Expansion
 GENERATION_ANNOTATION = "deprecated.daemonset.template.generation"
 GENERATION_LABEL = "pod-template-generation"
 REVISION_LABEL = "controller-revision-hash"
-_NODE_NAME = "metadata.name"
 _AUTOMATIC_TOLERATIONS = (
     ("not-ready", "NoExecute"),
     ("unreachable", "NoExecute"),
@@ -103,7 +102,7 @@ def _daemon_tolerations(own: tuple[Toleration, ...], *, host_network: bool) -> t
 
 def pin_to_node(spec: PodSpec, node: str) -> PodSpec:
     """Pin a spec to a node by replacing its required node affinity with a match on the node name."""
-    name_requirement = NodeSelectorRequirement(key=_NODE_NAME, operator="In", values=(node,))
+    name_requirement = NodeSelectorRequirement(key=NODE_NAME_FIELD, operator="In", values=(node,))
     selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(name_requirement,)),))
     affinity = spec.affinity or Affinity()
     node_affinity = replace(
@@ -120,7 +119,7 @@ def pinned_node(pod: Pod | AdmittedPod) -> str:
         requirement
         for term in terms
         for requirement in term.match_fields
-        if requirement.key == _NODE_NAME and requirement.operator == "In"
+        if requirement.key == NODE_NAME_FIELD and requirement.operator == "In"
     ]
     return pins[0].values[0] if len(pins) == 1 and pins[0].values else pod.spec.node_name
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.daemon_set import GENERATION_LABEL, pinned_node
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import (
     CHANGED_DIGEST,
@@ -21,8 +20,6 @@ from kschedctl.workloads.replica_sets import (
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
 from kschedctl.workloads.workload import Workload, WorkloadKey, uses_on_delete_strategy
-
-_GENERATION_LABEL: Final = "pod-template-generation"
 
 
 def outdated_pods(
@@ -145,4 +142,4 @@ def _pods_not_at_revision(pods: Sequence[Pod], latest_revision: str) -> list[Pod
 
 
 def _generation(pod: Pod) -> int:
-    return parse_int(pod.metadata.labels.get(_GENERATION_LABEL, ""), 64) or 0
+    return parse_int(pod.metadata.labels.get(GENERATION_LABEL, ""), 64) or 0

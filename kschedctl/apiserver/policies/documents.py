@@ -14,6 +14,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_pod_spec, without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import CONTAINER_LISTS
 from kschedctl.sources.full_objects import Key, source_key
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
@@ -35,7 +36,6 @@ _TOKEN_SOURCES: Final = (
 _TOKEN_MOUNT: Final = {
     "name": "kube-api-access-x7k2p", "readOnly": True, "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount",
 }  # fmt: skip
-_CONTAINER_LISTS: Final = ("containers", "initContainers")
 
 
 def written_template(obj: TopLevel | None) -> Document | None:
@@ -167,7 +167,7 @@ def with_token(pod: Document) -> Document:
     if spec.get("automountServiceAccountToken") is not False and not has_token:
         token = {"name": _TOKEN_MOUNT["name"], "projected": {"sources": _TOKEN_SOURCES}}
         spec["volumes"] = [*(volume.value for volume in volumes), token]
-        for name in _CONTAINER_LISTS:
+        for name in CONTAINER_LISTS:
             spec[name] = [
                 {
                     **entry.mapping,
@@ -182,5 +182,5 @@ def without_injected_containers(pod: Document, submitted: Pod) -> Document:
     """Drop the containers that webhooks are expected to add, since only their requests are known."""
     names = {container.name for container in (*submitted.spec.containers, *submitted.spec.init_containers)}
     spec = Field("", pod)["spec"]
-    kept = {key: [entry.value for entry in spec[key].items if entry["name"].text in names] for key in _CONTAINER_LISTS}
+    kept = {key: [entry.value for entry in spec[key].items if entry["name"].text in names] for key in CONTAINER_LISTS}
     return pod | {"spec": {**spec.mapping, **kept}}

@@ -13,13 +13,13 @@ from kschedctl.autoscaling.instance_types.ec2 import Ec2InstanceType
 from kschedctl.autoscaling.instance_types.model import ON_DEMAND, SPOT, InstanceType, Offering
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
+from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.well_known import ARCH, OS
 
 UNLISTED_RESOURCES: Final = ("vpc.amazonaws.com/pod-eni", "vpc.amazonaws.com/PrivateIPv4Address")
 """The provider takes these from its own tables rather than from the EC2 API."""
 
-_STORAGE: Final = "ephemeral-storage"
 VM_MEMORY_OVERHEAD: Final = 0.075
 _GPU_RESOURCES: Final = {"NVIDIA": "nvidia.com/gpu", "AMD": "amd.com/gpu", "Habana": "habana.ai/gaudi"}
 _WINDOWS_BUILDS: Final = {"windows2019": "10.0.17763", "windows2022": "10.0.20348", "windows2025": "10.0.26100"}
@@ -125,7 +125,7 @@ def _capacity(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceLi
         "cpu": str(ec2_type.v_cpu_info.default_v_cpus),
         "memory": f"{memory_mib - ceil(memory_mib * node_class.vm_memory_overhead)}Mi",
         "pods": str(_max_pods(ec2_type, node_class)),
-        _STORAGE: storage_size,
+        EPHEMERAL_STORAGE: storage_size,
         **{name: str(device_count) for name, device_count in device_counts.items() if device_count},
     }
 
@@ -159,11 +159,13 @@ def _overhead(ec2_type: Ec2InstanceType, node_class: AwsNodeClass, capacity: Res
     kube_reserved: ResourceList = {
         "cpu": f"{sum((60, 10, 5, 5)[:vcpu_count]) + max(vcpu_count - 4, 0) * 5 // 2}m",
         "memory": f"{255 + 11 * pod_limit}Mi",
-        _STORAGE: "1Gi",
+        EPHEMERAL_STORAGE: "1Gi",
     }
     eviction_thresholds = {
         "memory": _eviction_threshold(node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]),
-        _STORAGE: _eviction_threshold(node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]),
+        EPHEMERAL_STORAGE: _eviction_threshold(
+            node_class.eviction_hard.get("nodefs.available", "10%"), capacity[EPHEMERAL_STORAGE]
+        ),
     }
     reservations = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction_thresholds)
     return {

@@ -31,6 +31,7 @@ from kschedctl.objects.node import Node, Taint, allocatable_of
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.node_selection import did_you_mean, select_nodes
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE
@@ -39,7 +40,6 @@ from kschedctl.products.node_types import RESERVATIONS, architecture_of, is_mach
 from kschedctl.products.platforms import EKS
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
 
-_STORAGE: Final = "ephemeral-storage"
 _FROM_KUBELET: Final = (ARCH, f"beta.{ARCH}", *INSTANCE_TYPE_LABELS)
 _NOMINAL: Final = AwsNodeClass(vm_memory_overhead=0)
 
@@ -150,8 +150,8 @@ class PoolTypes:
     def _from_node(self, name: str, node: Node) -> PoolType:
         labels = {key: value for key, value in node.metadata.labels.items() if is_machine_label(key)}
         resources = dict(allocatable_of(node))
-        if _STORAGE in allocatable_of(self._old_node):
-            resources[_STORAGE] = allocatable_of(self._old_node)[_STORAGE]
+        if EPHEMERAL_STORAGE in allocatable_of(self._old_node):
+            resources[EPHEMERAL_STORAGE] = allocatable_of(self._old_node)[EPHEMERAL_STORAGE]
         estimates = {}
         old_limit = pod_limit(self._old_node)
         if self._reservation and self._reservation.pool_sets_pod_limit:
@@ -207,7 +207,9 @@ class PoolTypes:
         labels = {INSTANCE_TYPE: name, ARCH: machine.labels[ARCH]}
         if f"{aws_labels.PREFIX}family" in self._old_node.metadata.labels:
             labels |= machine.labels
-        resources = {resource: amount for resource, amount in machine.capacity.items() if resource != _STORAGE}
+        resources = {
+            resource: amount for resource, amount in machine.capacity.items() if resource != EPHEMERAL_STORAGE
+        }
         return PoolType(name, labels, resources, estimates, csi_node=build_csi_node(machine, name))
 
     def _default_pod_limit(self, node: Node) -> int | None:
@@ -240,7 +242,7 @@ class PoolTypes:
         estimates = {name: amounts for name, amounts in pool_type.estimates.items() if amounts.low != amounts.high}
         for name, amount in allocatable_of(self._old_node).items():
             is_configured = ("/" in name or name.startswith("hugepages-")) and not names_accelerator(name)
-            if name == _STORAGE:
+            if name == EPHEMERAL_STORAGE:
                 resources.setdefault(name, amount)
             elif is_configured and name not in resources and parse_quantity(amount).nano:
                 estimates[name] = Estimate(0, amount, amount)
