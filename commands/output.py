@@ -72,7 +72,7 @@ def display_options(options: OutputOptions) -> DisplayOptions:
         color=use_color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
-        now=datetime.now(UTC),
+        now=None if options.output is Format.HTML else datetime.now(UTC),  # a page is read later
         allowed_caveats=allowed_caveats,
         wide_command=wide_command(),
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from msgspec import Struct
 
@@ -27,9 +27,6 @@ from .options import ReportOptions
 from .output import ReportedAnswers, display_options, emit_chunks
 from .pod_selection import SelectedPods
 from .save_fix import FixFile, save_first_fix
-
-if TYPE_CHECKING:
-    pass
 
 A = TypeVar("A", bound=Report)
 
@@ -123,7 +120,8 @@ def _overviews(
     context = document_context(display_options(report))
     listed = stuck.outlines() if stuck else failures
     if report.output.is_published:  # only the reports show which values of the fixes are rejected
-        return overview_documents(masked(listed), context, lambda: masked((listed, find_fixes()))[1])
+        is_page = report.output is Format.HTML
+        return overview_documents(masked(listed), context, lambda: masked((listed, find_fixes()))[1], is_page=is_page)
     return overview_documents(listed, context, find_fixes)
 
 

@@ -23,7 +23,16 @@ from tests.support.builders import node, pod
 
 PLUGIN_PAGE = (Path(__file__).parents[2] / "docs/reference/plugin-api.md").read_text(encoding="utf-8")
 BLOCKS = re.findall(r"^```python\n(.*?)^```$", PLUGIN_PAGE, re.MULTILINE | re.DOTALL)
-MODULES = ["cluster", "explain", "preempt", "simulate", "drain", "capacity", "compare", "gate"]
+MODULES = [
+    "cluster",
+    "explain.api",
+    "preempt.api",
+    "simulate.api",
+    "drain.api",
+    "capacity.api",
+    "compare.api",
+    "gate.api",
+]
 
 SCHEDULER = "kubescheduler.config.k8s.io/v1"
 SCENARIO = {

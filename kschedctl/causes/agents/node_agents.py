@@ -3,7 +3,7 @@
 Such a DaemonSet is a "node agent". For example, a pod is pending because no node offers nvidia.com/gpu. The real cause
 is that the device plugin is in CrashLoopBackOff, so one more GPU node would not help.
 
-This module decides what the nodes lack. `agent_lookup` finds the responsible DaemonSet, and `agent_faults` finds out
+This module decides what the nodes lack. `lookup` finds the responsible DaemonSet, and `faults` finds out
 why that DaemonSet does not work.
 """
 

@@ -13,7 +13,7 @@ from kschedctl.simulation.stages import BlockCode
 
 
 class ReasonKind(NamedTuple):
-    """One reason for which a filter rejects nodes. `recorded_rejection.py` fills in the templates.
+    """One reason for which a filter rejects nodes. `rejection.py` fills in the templates.
 
     Attributes:
         prefix: How kube-scheduler's text begins. A template names the remainder as `rest`.

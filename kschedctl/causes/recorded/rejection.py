@@ -2,7 +2,7 @@
 
 A message such as `0/4 nodes are available: 1 node(s) had untolerated taint(s), 3 Insufficient cpu` gives each node's
 first failure. The nodes that passed the most filters came closest, so their reason leads: here, the cpu request.
-What the pod's own namespace proves comes before that rule; see `recorded_evidence.py`.
+What the pod's own namespace proves comes before that rule; see `evidence.py`.
 """
 
 from __future__ import annotations

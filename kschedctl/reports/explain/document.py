@@ -11,12 +11,14 @@ from msgspec.structs import replace
 
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.explain.model import Explanation, Holder, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_rows
 from kschedctl.reports.explain.notes import event_notes, notes
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
+from kschedctl.reports.explain.pod_states import pod_label
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
 from kschedctl.reports.explain.screen_tables import eviction_tables, nodes_table, scores_table, screen_blocks
 from kschedctl.reports.explain.shortfalls import shortfall_rows
@@ -119,6 +121,7 @@ def document(
             printed_groups.append(group)
     registry = context.registry or IN_TREE
     report_document = ReportDocument(
+        title=short_name(report.shortfall.workload) if report.shortfall else pod_label(report.pod),
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
         nodes=report.nodes or [NamedNode(name) for name in filter(None, [report.selected_node])],

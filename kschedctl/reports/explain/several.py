@@ -9,7 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.causes import cause_key
@@ -29,6 +30,7 @@ from kschedctl.reports.explain.subject import (
 )
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
+from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
@@ -51,7 +53,9 @@ def total_document(reports: Sequence[Explanation]) -> ReportDocument:
     reports = without_additional_replicas(reports)
     has_groups = any(report.group for report in reports)
     blocks = [together_block([report.pod for report in reports], reports[-1].cluster, has_groups=has_groups)]
-    return ReportDocument(Headline(Tone.PLAIN, _total_text(reports)), blocks=blocks, is_summary=True)
+    return ReportDocument(
+        Headline(Tone.PLAIN, _total_text(reports)), blocks=blocks, is_summary=True, title="all evaluated pods"
+    )
 
 
 def without_additional_replicas(reports: Sequence[Explanation]) -> list[Explanation]:
@@ -152,6 +156,7 @@ def summary_document(
         tables = _failure_tables(reports, answer, context)
         answer = without_stated_finding(answer, first)
     document = ReportDocument(
+        title=format_names([pod_label(report.pod) for report in reports]),
         header_line=header_line(first, context.now),
         changes=first.cluster.changes,
         blocks=tables if _fits(first) or first.not_started else _workload_tables(reports),
@@ -162,14 +167,36 @@ def summary_document(
 
 
 def overview_documents(
-    reports: Sequence[Explanation], context: DocumentContext, find_fixes: Callable[[], Sequence[FixReport]]
+    reports: Sequence[Explanation],
+    context: DocumentContext,
+    find_fixes: Callable[[], Sequence[FixReport]],
+    *,
+    is_page: bool = False,
 ) -> list[ReportDocument]:
     """Sum up the reports that follow, unless one of them has the only cause. The step is that for all of them."""
     if len(_without_consequences(reports)) < 2 or root_report(reports) is not None:
         return []
-    fixes = find_fixes() if sum(report.verdict == "no" for report in reports) > 1 else ()
+    failures = [report for report in reports if report.verdict == "no"]
+    fixes = find_fixes() if len(failures) > 1 else ()
     document = summary_document(reports, context, fixes)
+    if is_page and all(map(_statuses, failures)) and any(_lacking_pods(failures).values()):
+        return [_as_index(document, _worst_first(_without_consequences(failures)))]
     return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
+
+
+def _as_index(summary: ReportDocument, failures: Sequence[Explanation]) -> ReportDocument:
+    """Put a row for each workload in place of the first cause and its facts, which its own report has."""
+    assert summary.diagnostic is not None
+    counts = [count for count in _lacking_pods(failures).values() if count]
+    text = f"{plural(len(counts), 'workload')} {'are' if counts[1:] else 'is'} short of {plural(sum(counts), 'pod')}"
+    tested_steps = [step for step in summary.diagnostic.steps[:1] if step.proof]
+    return replace(
+        summary,
+        verdict=Headline(Tone.NO, text),
+        diagnostic=Diagnostic(steps=tested_steps, doubts=summary.diagnostic.doubts),
+        blocks=_workload_tables(failures, with_causes=True),
+        is_index=True,
+    )
 
 
 def _fits(report: Explanation) -> bool:
@@ -286,15 +313,28 @@ def _failure_tables(reports: Sequence[Explanation], answer: Answer, context: Doc
     return list(screen_blocks(reports[0], context.registry or IN_TREE))
 
 
-def _workload_tables(reports: Sequence[Explanation]) -> list[Block]:
+def _lacking_pods(reports: Sequence[Explanation]) -> Counter[WorkloadProgress]:
     lacking = Counter[WorkloadProgress]()
     for status in (status for report in reports for status in _statuses(report)):
         lacking[replace(status, lacking=0)] += status.lacking
+    return lacking
+
+
+def _workload_tables(reports: Sequence[Explanation], *, with_causes: bool = False) -> list[Block]:
+    lacking = _lacking_pods(reports)
     table = TableBuilder(list(lacking))
     table.add(Column("workload", CellKind.NAME), lambda status: short_name(status.workload))
     table.add(Column("kind"), lambda status: status.workload.kind)
     table.add(Column("ready"), lambda status: f"{status.ready}/{status.desired}" if status.desired else "")
     table.add(Column("short of", CellKind.NUMBER), lambda status: lacking[status])
+    if with_causes:
+        causes = group_pairs(
+            (status.workload, as_sentence(entry.cause.reason or entry.cause.text))
+            for report in reports
+            for status in _statuses(report)
+            for entry in report.blocked_workloads[:1]
+        )
+        table.add(Column("cause"), lambda status: " ".join(dict.fromkeys(causes.get(status.workload, ()))))
     return [Table(table.columns, table.rows, row_noun="workload")] if lacking else []
 
 

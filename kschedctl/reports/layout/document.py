@@ -303,6 +303,8 @@ class ReportDocument(Struct, frozen=True):
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
         prefers_tables: Whether those tables are the answer, so that a full screen only counts the further findings.
         fact_count: How many of the first `blocks` are the facts behind the headline.
+        is_index: Whether its table has the result of each document that follows, so that a page folds those.
+        title: What it is about, for a page that folds it.
     """
 
     verdict: Headline = Headline(Tone.PLAIN, "")
@@ -322,6 +324,8 @@ class ReportDocument(Struct, frozen=True):
     screen_blocks: Sequence[Block] | None = None
     prefers_tables: bool = False
     fact_count: int = 0
+    is_index: bool = False
+    title: str = ""
 
 
 def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:

@@ -51,6 +51,8 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
         for passage in first_cause_passages(replace(diagnostic, steps=with_best_alternatives(diagnostic.steps)))
     ]
     panels += _further_panels(diagnostic)
+    if document.is_index:
+        return element("article", *_header(document), *map(render_block, blocks), *panels, class_="index")
     pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
     if pool_chart is None:
         main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)

@@ -43,6 +43,7 @@ def html_pieces(
     report_count = 0
     reports_to_embed = deque[ReportObject]() if reports is None else reports
     is_first_document = with_node_ids = True
+    follows_index = False
     for document in documents:
         if is_first_document:
             yield _page_start(document.verdict.text)
@@ -52,7 +53,11 @@ def html_pieces(
         else:
             shortened_document = with_short_node_names(document, OutputMedium.HTML)
             charts = shortened_document.build_charts()
-            yield f"{article(shortened_document, charts, with_node_ids=with_node_ids)}\n"
+            content = article(shortened_document, charts, with_node_ids=with_node_ids)
+            if follows_index and document.title:
+                content = element("details", element("summary", f"Report on {document.title}"), content)
+            yield f"{content}\n"
+            follows_index |= document.is_index
             with_node_ids = with_node_ids and not any(isinstance(chart, NodeGrid) for chart in charts)
         while reports_to_embed:
             report = reports_to_embed.popleft()
