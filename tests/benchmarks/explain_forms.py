@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 
 from tests.benchmarks import processes
-from tests.benchmarks.big_clusters import BigCluster
+from tests.benchmarks.company.cluster import CompanyCluster
 from tests.support import manifests as m
 from tests.support.placed_workloads import EVICTED_STATUS, eviction_event, placed
 
@@ -34,7 +34,7 @@ FORMS = {
 
 def write_inputs(directory: Path, nodes: int) -> None:
     """Write the cluster and the manifests."""
-    objects = list(BigCluster(nodes, 20 * nodes, 2 * nodes, nodes).objects())
+    objects = list(CompanyCluster(nodes, variant="none-pending").objects())
     names = [obj["metadata"]["name"] for obj in objects if obj["kind"] == "Node"]
     objects += placed(names[:30], m.pod_spec(10, **m.zone_spread("even")), "even")
     objects += placed(names[:90:3], m.pod_spec(10, **m.zone_spread("uneven")), "uneven")
@@ -53,7 +53,7 @@ def write_inputs(directory: Path, nodes: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--nodes", type=int, default=300)
+    parser.add_argument("--nodes", type=int, default=300, help="at least 30")
     parser.add_argument("--runs", type=int, default=3)
     options = parser.parse_args()
     failed = []

@@ -32,8 +32,8 @@ _COLOURS = (
 )
 
 
-def growth_plot(figures: Sequence[Figure], unit: str, title: str, of: str = " nodes") -> str:
-    """Plot each benchmark in `unit` that has results for several sizes. `of` is the suffix of the x-axis labels."""
+def growth_plot(figures: Sequence[Figure], unit: str, title: str) -> str:
+    """Plot each benchmark in `unit` that has results for several sizes."""
     lines: dict[str, list[tuple[int, float]]] = {}
     for figure in figures:
         if figure.unit == unit and figure.nodes and figure.value > 0:
@@ -46,7 +46,7 @@ def growth_plot(figures: Sequence[Figure], unit: str, title: str, of: str = " no
     up = _Scale([y for _, y in points], _HEIGHT - _BOTTOM, _TOP)
     sizes = sorted({x for x, _ in points})
     ticks = sizes if len(sizes) <= _MOST_TICKS else [int(x) for x in across.powers()]
-    parts = [_tick_x(across.place(x), f"{x:,}{of}") for x in ticks]
+    parts = [_tick_x(across.place(x), f"{x:,} nodes") for x in ticks]
     parts += [_tick_y(up.place(y), f"{number(y)} {unit}") for y in up.steps()]
     ends = sorted(lines, key=lambda name: -lines[name][-1][1])
     for place, name in enumerate(ends):

@@ -15,8 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.benchmarks import processes
-from tests.benchmarks.big_clusters import BigCluster
 from tests.benchmarks.clusters import CREATED, Data
+from tests.benchmarks.company.cluster import POOLS, CompanyCluster
+from tests.support import manifests as m
 
 QUESTIONS = {
     "explain": "explain edge/deployment/proxy",
@@ -64,7 +65,7 @@ def _edge_workload(name: str, namespace: str, cpu: str, nodes: range) -> Iterato
 
 def _edge_pool(fault: str) -> Iterator[Data]:
     yield from _edge_workload("proxy", "edge", "3", range(1))
-    yield from _edge_workload("cache", "team-39", "2" if fault == "neighbor" else "500m", range(1, 3))
+    yield from _edge_workload("cache", "caches", "2" if fault == "neighbor" else "500m", range(1, 3))
     for index in range(3):
         labels = {"pool": "edge"} | ({} if fault == "label" and index else {"edge": "true"})
         yield {
@@ -77,9 +78,10 @@ def _edge_pool(fault: str) -> Iterator[Data]:
 
 
 def _earlier(objects: list[Data], differences: int) -> list[Data]:
-    """Change images, requests, node labels and PDBs. Every pod and half of the nodes had other names."""
-    text = json.dumps(objects).replace("-5d4f8c7b9-", "-5d4f8c7b9-old")
-    earlier: list[Data] = json.loads(re.sub(r'"node-(\d+[02468])"', r'"old-\1"', text))
+    """Change images, requests, node labels and PDBs. Rename the pods of Deployments and half of the nodes."""
+    text = json.dumps(objects).replace("-5d4f-", "-5d4f-old")
+    pools = "|".join(pool.name for pool in POOLS)
+    earlier: list[Data] = json.loads(re.sub(rf'"((?:{pools})-\d*[02468])"', r'"old-\1"', text))
     fields = {"Deployment": ("image", "cpu"), "Node": ("label",), "PodDisruptionBudget": ("budget",)}
     edits = [(obj, field) for obj in earlier for field in fields.get(obj["kind"], ())]
     for index, (obj, field) in enumerate(random.Random(1).sample(edits, differences)):
@@ -90,13 +92,14 @@ def _earlier(objects: list[Data], differences: int) -> list[Data]:
         elif field == "image":
             obj["spec"]["template"]["spec"]["containers"][0]["image"] += "-rc"
         else:
-            obj["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "200m"
+            obj["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "20m"
     return earlier
 
 
 def write_inputs(directory: Path, nodes: int, differences: int) -> None:
     """Write the earlier state, one current state for each fault, and a release with a new image."""
-    objects = list(BigCluster(nodes - 3, 20 * nodes, 2 * nodes, nodes).objects())
+    objects = list(CompanyCluster(nodes, variant="none-pending").objects())
+    objects += [m.manifest("v1", "Namespace", name) for name in ("edge", "caches")]
     release = _copied(next(_edge_pool(""))) | {"metadata": {"name": "proxy", "namespace": "edge"}}
     release["spec"]["template"]["spec"]["containers"][0]["image"] = "proxy:2"
     (directory / "release.json").write_text(json.dumps(release))

@@ -6,9 +6,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.benchmarks import clusters, engine, growth, loops, openb, scale
+from tests.benchmarks import clusters, engine, loops, openb
 from tests.benchmarks.__main__ import main
-from tests.benchmarks.big_clusters import BigCluster
 from tests.benchmarks.plot import growth_plot
 from tests.benchmarks.results import Figure, load, save, speed_ups
 from tests.benchmarks.table import comparison_table, figure_table
@@ -127,36 +126,6 @@ def test_gpu_allocation_curve_is_computed_from_trace() -> None:
     ]
 
 
-def test_generated_cluster_has_requested_object_counts() -> None:
-    cluster = BigCluster(30, 400, 20, 12)
-    objects = list(cluster.objects())
-    kinds = [item["kind"] for item in objects]
-    pods = [item for item in objects if item["kind"] == "Pod"]
-
-    assert {kind: kinds.count(kind) for kind in set(kinds)} == {
-        "Node": 30,
-        "Deployment": 20,
-        "ReplicaSet": 20,
-        "PodDisruptionBudget": 12,
-        "Pod": 400,
-    }
-    assert list(cluster.objects()) == objects
-    assert len({pod["metadata"]["name"] for pod in pods}) == 400
-    session = engine.session(objects)
-    assert (session.cluster.usage.requested[:, 0] <= session.cluster.nodes.allocatable[:, 0]).all()
-
-
-def test_scale_benchmark_runs_the_selected_cases(capsys: pytest.CaptureFixture[str]) -> None:
-    scale.main(["--share", "0.004", "--only", "drain of a node", "gate", "300,000 pods: preempt"])
-
-    output = capsys.readouterr().out
-    assert [line.split("|")[1].strip() for line in output.splitlines()[2:]] == [
-        "drain of a node",
-        "gate, survives any node",
-        "300,000 pods: preempt",
-    ]
-
-
 def test_throughput_benchmark_subtracts_upstream_startup_time(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -173,27 +142,3 @@ def test_throughput_benchmark_subtracts_upstream_startup_time(
     rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in capsys.readouterr().out.splitlines()[2:]]
     assert [row[:3] for row in rows] == [["200 classes, shapes mixed", "10", "10"]]
     assert float(rows[0][5]) == 20
-
-
-@pytest.mark.parametrize(
-    ("points", "slope"),
-    [
-        pytest.param([(1, 5), (10, 5), (100, 5)], 0, id="not at all"),
-        pytest.param([(1, 2), (10, 20), (100, 200)], 1, id="in proportion"),
-        pytest.param([(2, 4), (4, 16), (8, 64)], 2, id="by the square"),
-    ],
-)
-def test_growth_exponent_is_fitted_from_measurements(points: list[tuple[float, float]], slope: float) -> None:
-    assert growth.exponent(points) == pytest.approx(slope)
-
-
-def test_growth_benchmark_writes_table_and_svg(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    now = tmp_path / "growth.json"
-    save(now, [Figure("drain, pods", 10, 1, "s"), Figure("drain, pods", 100, 10, "s")])
-
-    growth.main(["--show", str(now), "--plots", str(tmp_path)])
-
-    output = capsys.readouterr().out
-    assert "| drain   | pods      | s    | 10: 1.00 | 100: 10.0 | 1.00     |" in output
-    root = ElementTree.parse(tmp_path / "scale-s.svg").getroot()
-    assert len(root.findall(".//{http://www.w3.org/2000/svg}polyline")) == 1

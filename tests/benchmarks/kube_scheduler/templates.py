@@ -7,15 +7,11 @@ from __future__ import annotations
 
 import json
 import re
-import textwrap
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Literal, NamedTuple
-
-import yaml
+from typing import Any, NamedTuple
 
 Data = dict[str, Any]
-Style = Literal["yaml", "json", "compact"]
 
 ZONE = "topology.kubernetes.io/zone"
 HOSTNAME = "kubernetes.io/hostname"
@@ -42,13 +38,9 @@ Template = Callable[[Traits], Data]
 
 
 @cache
-def format_string(template: Template, traits: Traits, style: Style) -> str:
+def format_string(template: Template, traits: Traits) -> str:
     """Return a List item as a format string for the % operator."""
-    text = json.dumps(template(traits), sort_keys=True, indent=4 if style == "json" else None)
-    if style == "yaml":
-        text = yaml.safe_dump([json.loads(text)]).replace("'", '"').replace("__time__", '"__time__"')
-    elif style == "json":
-        text = textwrap.indent(text, " " * 8)
+    text = json.dumps(template(traits), sort_keys=True)
     return re.sub(r"__(\w+?)__", r"%(\1)s", re.sub(r'"?__int_(\w+?)__"?', r"%(\1)d", text))
 
 
@@ -69,20 +61,9 @@ def node(_: Traits) -> Data:
     return data | {"status": {"allocatable": size, "capacity": size, "conditions": ready, "images": images}}
 
 
-def daemon_set(traits: Traits) -> Data:
-    return _object("apps/v1", "DaemonSet", _workload_spec(traits, _APP))
-
-
-def deployment(traits: Traits) -> Data:
-    return _object("apps/v1", "Deployment", _workload_spec(traits, _APP))
-
-
-def manifest(traits: Traits) -> Data:
-    return deployment(traits) | {"metadata": {"name": "__name__", "namespace": "__namespace__"}}
-
-
 def replica_set(traits: Traits) -> Data:
-    spec = _workload_spec(traits, _REVISION)
+    template = {"metadata": {"labels": _REVISION}, "spec": _pod_spec(traits)}
+    spec = {"replicas": "__int_replicas__", "selector": {"matchLabels": _REVISION}, "template": template}
     return _object("apps/v1", "ReplicaSet", spec, labels=_REVISION, ownerReferences=_owned_by("Deployment"))
 
 
@@ -167,12 +148,6 @@ def _owned_by(kind: str) -> list[Data]:
             "uid": "__owner_uid__",
         }
     ]
-
-
-def _workload_spec(traits: Traits, labels: Data) -> Data:
-    template = {"metadata": {"labels": labels}, "spec": _pod_spec(traits)}
-    spec: Data = {"selector": {"matchLabels": labels}, "template": template}
-    return spec if traits.is_daemon_set else spec | {"replicas": "__int_replicas__"}
 
 
 def _pod_spec(traits: Traits) -> Data:

@@ -1,4 +1,7 @@
-"""Generate a seeded cluster in three zones, with five DaemonSets and about 28 pods per node."""
+"""Generate a seeded cluster in three zones, with five DaemonSets and about 28 pods per node.
+
+Deployments and DaemonSets appear only as owners, because kube-scheduler does not watch them.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +13,8 @@ from dataclasses import dataclass
 from itertools import count
 from typing import NamedTuple
 
-from tests.benchmarks.production import templates
-from tests.benchmarks.production.templates import Data, Template, Traits
+from tests.benchmarks.kube_scheduler import templates
+from tests.benchmarks.kube_scheduler.templates import Data, Template, Traits
 
 ZONES = ("us-east-2a", "us-east-2b", "us-east-2c")
 MIN_NODES = 2 * len(ZONES)
@@ -56,8 +59,9 @@ class ProductionCluster:
         yield from map(self._node, range(self._node_count))
         for name in _DAEMON_SETS:
             values = self._workload(name, "kube-system", _DAEMON_CPU, _DAEMON_MEMORY)
-            yield (owner := self._item(templates.daemon_set, Traits(is_daemon_set=True), values))
-            yield from (self._pod(owner, node, _DAEMON_CPU, _DAEMON_MEMORY) for node in self._nodes)
+            owner = self._with_identity(values)
+            traits = Traits(is_daemon_set=True)
+            yield from (self._pod(traits, owner, node, _DAEMON_CPU, _DAEMON_MEMORY) for node in self._nodes)
         yield from self._deployments()
 
     def _node(self, index: int) -> Item:
@@ -89,36 +93,39 @@ class ProductionCluster:
             values |= {"replicas": replicas, "desired": replicas - 1, "hash": self._suffix(10)}
             yield self._item(templates.service, traits, values)
             yield self._item(templates.disruption_budget, traits, values)
-            yield (deployment := self._item(templates.deployment, traits, values))
-            yield (replica_set := self._owned(templates.replica_set, deployment, values["hash"]))
+            deployment = self._with_identity(values)
+            yield (replica_set := self._owned(templates.replica_set, traits, deployment, values["hash"]))
             first_zone = rng.randrange(len(zones))
             for replica in range(replicas):
                 emptiest = max(rng.choices(zones[(first_zone + replica) % len(zones)], k=8))
-                yield self._pod(replica_set, emptiest, cpu, memory)
+                yield self._pod(traits, replica_set.values, emptiest, cpu, memory)
 
     def _workload(self, name: str, namespace: str, cpu: int, memory: int) -> Data:
         values = {f"env{i}": self._suffix(24) for i in range(templates.ENV_COUNT)}
         values |= {"cpu": f"{cpu}m", "memory": f"{memory}Mi"}
         return values | {"name": name, "app": name, "namespace": namespace, "tag": "v1"}
 
-    def _pod(self, owner: Item, node: _FreeCapacity, cpu: int, memory: int) -> Item:
+    def _pod(self, traits: Traits, owner: Data, node: _FreeCapacity, cpu: int, memory: int) -> Item:
         node.cpu -= cpu
         node.memory -= memory
         # Kubernetes uses five characters, but retries when a name is taken.
-        pod = self._owned(templates.running_pod, owner, self._suffix(9))
+        pod = self._owned(templates.running_pod, traits, owner, self._suffix(9))
         container = self._rng.randbytes(32).hex()
         pod.values.update(node=node.name, zone=node.zone, token=self._suffix(5), container=container)
         return pod
 
-    def _owned(self, template: Template, owner: Item, suffix: str) -> Item:
-        name = owner.values["name"]
-        values = {"name": f"{name}-{suffix}", "owner": name, "owner_uid": owner.values["uid"]}
-        return self._item(template, owner.traits, owner.values | values)
+    def _owned(self, template: Template, traits: Traits, owner: Data, suffix: str) -> Item:
+        name = owner["name"]
+        values = {"name": f"{name}-{suffix}", "owner": name, "owner_uid": owner["uid"]}
+        return self._item(template, traits, owner | values)
 
     def _item(self, template: Template, traits: Traits, values: Data) -> Item:
+        return Item(template, traits, self._with_identity(values))
+
+    def _with_identity(self, values: Data) -> Data:
         created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(1_790_000_000 + self._rng.getrandbits(21)))
         uid = str(uuid.UUID(bytes=self._rng.randbytes(16)))
-        return Item(template, traits, values | {"time": created, "uid": uid})
+        return values | {"time": created, "uid": uid}
 
     def _suffix(self, length: int) -> str:
         return "".join(self._rng.choices("bcdfghjklmnpqrstvwxz", k=length))

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.benchmarks import processes
-from tests.benchmarks.production.cluster import MIN_NODES
-from tests.benchmarks.production.files import input_file
+from tests.benchmarks.kube_scheduler.cluster import MIN_NODES
+from tests.benchmarks.kube_scheduler.files import input_file
 from tests.benchmarks.table import markdown, number
 
 LOADS = {
