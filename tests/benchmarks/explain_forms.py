@@ -58,9 +58,7 @@ def main() -> None:
     options = parser.parse_args()
     failed = []
     with tempfile.TemporaryDirectory() as directory:
-        # A child's peak memory starts at that of its parent, so another process builds the inputs.
-        call = f"write_inputs(Path({directory!r}), {options.nodes})"
-        processes.run("-c", f"from tests.benchmarks.explain_forms import Path, write_inputs; {call}", expected=[0])
+        write_inputs(Path(directory), options.nodes)
         cluster = f"{directory}/cluster.json"
         processes.kschedctl("snapshot", "convert", f"{directory}/list.json", "--to", "snapshot", "-o", cluster)
         baseline = None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 import tempfile
@@ -11,10 +10,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
-from time import perf_counter
 from typing import Any
 
 ROOT = Path(__file__).parents[2]
+_LAUNCHER = (sys.executable, "-I", "-S", str(Path(__file__).with_name("launcher.py")))
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,27 +37,17 @@ def execute(*command: str, expected: Sequence[int] = (0, 1), directory: Path = R
     """Run a command and wait for it.
 
     Raises:
-        RuntimeError: The exit code is not in `expected`.
+        RuntimeError: The command cannot be started, or its exit code is not in `expected`.
     """
-    with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
-        start = perf_counter()
-        process = subprocess.Popen(command, cwd=directory, stdout=out, stderr=err)
-        _, status, usage = os.wait4(process.pid, 0)
-        seconds = perf_counter() - start
-        process.returncode = os.waitstatus_to_exitcode(status)
-        out.seek(0)
-        err.seek(0)
-        if process.returncode not in expected:
-            raise RuntimeError(f"{' '.join(command)}: exit {process.returncode}: {err.read()[-2000:].decode()}")
-        per_megabyte = 1 << 20 if sys.platform == "darwin" else 1 << 10
-        return Run(
-            seconds,
-            usage.ru_utime + usage.ru_stime,
-            usage.ru_maxrss / per_megabyte,
-            out.read().decode(),
-            process.returncode,
-            err.read().decode(errors="replace"),
-        )
+    with tempfile.NamedTemporaryFile() as usage:
+        launcher = subprocess.run([*_LAUNCHER, usage.name, *command], cwd=directory, capture_output=True, check=False)
+        errors = launcher.stderr.decode(errors="replace")
+        if launcher.returncode:
+            raise RuntimeError(f"cannot run {command[0]}: {errors[-2000:]}")
+        done = Run(**json.load(usage), output=launcher.stdout.decode(), errors=errors)
+    if done.code not in expected:
+        raise RuntimeError(f"{' '.join(command)}: exit {done.code}: {errors[-2000:]}")
+    return done
 
 
 def kschedctl(*arguments: str) -> Run:

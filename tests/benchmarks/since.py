@@ -127,9 +127,7 @@ def main() -> None:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        # A child's peak memory starts at that of its parent, so another process builds the inputs.
-        call = f"write_inputs(Path({name!r}), {options.nodes}, {options.differences})"
-        processes.run("-c", f"from tests.benchmarks.since import Path, write_inputs; {call}", expected=[0])
+        write_inputs(directory, options.nodes, options.differences)
         for state in ("earlier", *FAULTS):
             path = directory / f"{state}.json"
             listed = path.replace(directory / "list.json")

@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.benchmarks import clusters, engine, loops, openb
+from tests.benchmarks import clusters, engine, loops, openb, processes
 from tests.benchmarks.__main__ import main
 from tests.benchmarks.plot import growth_plot
 from tests.benchmarks.results import Figure, load, save, speed_ups
@@ -58,6 +58,13 @@ def test_benchmark_run_can_be_saved_and_compared(tmp_path: Path, capsys: pytest.
     output = capsys.readouterr().out
     assert "| explain from list, memory" in output
     assert "1.00x" in output
+
+
+def test_peak_memory_is_that_of_the_command_alone() -> None:
+    _ballast = b"x" * (100 << 20)
+
+    assert processes.run("-c", "pass").megabytes < 50
+    assert processes.run("-c", "b'x' * (100 << 20)").megabytes > 100
 
 
 FIGURES = [

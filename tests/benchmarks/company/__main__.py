@@ -28,7 +28,7 @@ MEMORY_TARGET = 4
 
 
 def write_inputs(directory, cluster):
-    """A child's peak memory starts at that of its parent, so the cluster is streamed."""
+    """Write the cluster, one object at a time, and the other files that the questions name."""
     with (directory / "cluster.json").open("w") as file:
         texts = map(json.dumps, cluster.objects())
         file.write('{"apiVersion": "v1", "kind": "List", "items": [' + next(texts))
