@@ -14,7 +14,7 @@ Suppose that a pod of Deployment shop/web has the nodeSelector `pool=web`, and s
    LimitRange could have set it too.
 3. `diagnose.find_symptom` words the *symptom*, which is all that the failed attempt shows: "each pod requests 2 cpu,
    but no node in pool web has more than 500m free". For many pods, the symptom is the cause.
-4. `diagnose.diagnose` asks the functions in `registry.py` for a cause behind the symptom. One finds that Karpenter
+4. `diagnose` asks the functions in `diagnosis/registry.py` for a cause behind the symptom. One finds that Karpenter
    would add a node, but NodePool web has reached `spec.limits.cpu`. The result is a `BlockCause` (see `base.py`).
 5. `blocked.blocked_workloads` adds the value, file and line of each responsible setting. If the workload only waits
    for another blocked workload, `chain/` follows the links to that workload's cause.

@@ -1,1 +1,1 @@
-"""The Python API, with one module per command. Each function returns the report that its command prints."""
+"""The Python API, with one folder per command. Each function returns the report that its command prints."""

@@ -17,6 +17,8 @@ FOLDERS = ("docs", "fixtures", "kschedctl")
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
+        *ROOT.glob("kschedctl/*/README.md"),
+        ROOT / "commands/README.md",
         *(page for page in ROOT.glob("tests/**/README.md") if "node_modules" not in page.parts),
         *(page for folder in FOLDERS for page in (ROOT / folder).rglob("*.md")),
     ]

@@ -59,18 +59,18 @@ def enforced_layers(contract):
     return [set(line.split(" | ")) for line in reversed(lines) if not line.startswith("#")]
 
 
-def architecture_section(heading):
-    return ARCHITECTURE.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+def architecture_section(heading, page=ARCHITECTURE):
+    return page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
 
 
-def documented_layers(heading):
-    cells = re.findall(r"^\| (`[^|]+) \|", architecture_section(heading), re.MULTILINE)
+def documented_layers(page):
+    cells = re.findall(r"^\| (`[^|]+) \|", architecture_section("Layers", page), re.MULTILINE)
     return [set(re.findall(r"`(\w+)`", cell)) for cell in cells]
 
 
 def test_architecture_lists_the_enforced_layers():
-    assert documented_layers("Layers") == [*enforced_layers("layers"), {"commands"}]
-    assert documented_layers("Scheduler layers") == enforced_layers("scheduler")
+    assert documented_layers(ARCHITECTURE) == [*enforced_layers("layers"), {"commands"}]
+    assert documented_layers((ROOT / "kschedctl/scheduler/README.md").read_text()) == enforced_layers("scheduler")
 
 
 def test_architecture_layout_shows_every_package():
