@@ -56,13 +56,9 @@ class FixVerifier:
         transport = session.scheduler.transport
         self._scheduler = Scheduler(configuration, options, transport)
         self._non_preempting_scheduler = Scheduler(configuration, replace(options, preemption=False), transport)
-        self._simulator = Simulator.attach(self.session_view(allow_preemption=False))
-
-    def session_view(self, *, allow_preemption: bool) -> Session:
-        """Return the session for tests: without autoscalers, and without the diagnosis that only reports need."""
         # An autoscaler would make any change look like a fix.
-        scheduler = self._scheduler if allow_preemption else self._non_preempting_scheduler
-        return self.session.with_scheduler(scheduler).with_autoscaling(None)
+        trial_session = session.with_scheduler(self._non_preempting_scheduler).with_autoscaling(None)
+        self._simulator = Simulator.attach(trial_session)
 
     def verify(self, steps: Sequence[CandidateStep], *, allow_preemption: bool = False) -> Verification | None:
         """Return the pod's result after the changes, or None if it is unschedulable or rejected.

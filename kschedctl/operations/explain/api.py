@@ -106,17 +106,6 @@ def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
     return (explain_request(request, with_node_capacities=False) for request in requests)
 
 
-def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[Explanation]:
-    """Explain the pods that are bound to a node but still Pending, in one namespace or in all."""
-    records = cluster.session.cluster.pods.records
-    not_started = [
-        record for record in records if is_not_started(record.pod) and namespace in (None, record.namespace)
-    ]
-    from kschedctl.operations.explain.bound_pods import explain_bound  # slow to import
-
-    return explain_bound(cluster, not_started)
-
-
 def _records_of(cluster: Cluster, pod_record: PodRecord) -> list[RecordReport]:
     """Return what the cluster recorded about one of its Pending pods."""
     if (pod := pod_record.pod.source) is None:

@@ -28,14 +28,6 @@ _MAX_PODS_TO_RESIMULATE: Final = 500
 """A larger release is not simulated again to verify a fix for a few of its workloads."""
 
 
-def rollout_notes(
-    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
-) -> list[str]:
-    """Return notes on the result `simulation_result` of simulating `spec`."""
-    uneven_notes, background_notes = spread_notes(cluster, options, spec, simulation_result)
-    return [*uneven_notes, *background_notes]
-
-
 def spread_notes(
     cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
 ) -> tuple[list[str], list[str]]:

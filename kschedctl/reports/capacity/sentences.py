@@ -34,11 +34,6 @@ def _location_text(report: Capacity) -> str:
     return f"on {sum(node.total > 0 for node in report.nodes)} of {plural(len(report.nodes), 'node')}"
 
 
-def counts_pod_sets(report: Capacity) -> bool:
-    """Whether sets of several pods are counted."""
-    return report.group is None and (len(report.pods) > 1 or report.pods[0].share > 1)
-
-
 def counted_unit_text(report: Capacity) -> str:
     """Name the unit that is counted: pods, sets or pod groups."""
     first_workload = report.pods[0]

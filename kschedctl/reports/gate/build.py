@@ -32,7 +32,6 @@ from kschedctl.reports.gate.model import (
     GateFinding,
     Margin,
     PoolRequests,
-    RepositorySource,
     ScenarioResult,
     ScenarioVerdict,
     WorkloadRequests,
@@ -119,7 +118,6 @@ def scenario_report(
     *,
     has_base: bool = False,
     impact: ChangeImpact | None = None,
-    repository_sources: Iterable[RepositorySource] = (),
 ) -> ScenarioResult:
     """Build the report on a scenario that ran."""
     simulation = diagnosis.simulation
@@ -140,7 +138,6 @@ def scenario_report(
         has_base=has_base,
         excused_caveats=list(verdict.excused_caveats),
         impact=impact,
-        repository_sources=list(repository_sources),
         remedies=_remedy_reports(fixes),
         fixes=fixes,
         causes=[

@@ -97,7 +97,7 @@ def _without_any_move(
     subject: ScreenSubject, report: NodePlan, pool: PoolReplacement, obstacle: MoveObstacle
 ) -> ScreenSubject:
     """Lead with the cheapest size by requests, since the obstacle says nothing about any type."""
-    steps = _obstacle_steps(report, obstacle)
+    steps = _obstacle_steps(obstacle)
     subject = replace(subject, result=f"Pool {pool.pool} cannot be changed as asked: {obstacle.reason}", steps=steps)
     cheapest = min(pool.options, key=lambda option: _shown_size(option)[1] or inf)
     count, cost = _shown_size(cheapest)
@@ -135,7 +135,7 @@ def _with_reason_to_keep(subject: ScreenSubject, report: NodePlan, pool: PoolRep
         return replace(subject, evidence=[*evidence, *([as_sentence(obstacle.reason)] if obstacle else [])])
     offer = _nodes_text(count, rival.node_type) + _saving_text(best.cost, cost)
     if obstacle:
-        return _with_obstacle(replace(subject, steps=_obstacle_steps(report, obstacle)), pool, obstacle, offer)
+        return _with_obstacle(replace(subject, steps=_obstacle_steps(obstacle)), pool, obstacle, offer)
     warning = f"It could move to {offer}, but that has a risk ({rival.uncertain})."
     step = NextStep.untested(f"Review the move to {rival.node_type}", _command_for(rival.node_type, report, pool))
     return replace(subject, evidence=[], warnings=[warning, *subject.warnings], steps=[step])
@@ -161,7 +161,7 @@ def _command_for(node_type: str, report: NodePlan, pool: PoolReplacement) -> str
     return follow_up_command(["plan", "--replace-pool", f"{pool.pool}={node_type}"], cluster, has_changes=True)
 
 
-def _obstacle_steps(report: NodePlan, obstacle: MoveObstacle) -> list[NextStep]:
+def _obstacle_steps(obstacle: MoveObstacle) -> list[NextStep]:
     if obstacle.kind == "local" or obstacle.finding == "tied-to-deleted-node":
         return [NextStep.untested("To replace or remove those nodes, migrate the data of the local volumes first")]
     if obstacle.finding == "drain-blocked-by-pdb":
