@@ -35,7 +35,7 @@ from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, Ev
 from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
 
@@ -173,7 +173,7 @@ class Definitions(Struct, frozen=True, dict=True):
 
     def pending_pods(self, workload: Reference) -> list[Pod]:
         """Return the pods of a workload that wait for a node in the cluster."""
-        pods = self.cluster.descendant_pods(WorkloadKey(workload.kind, workload.namespace, workload.name))
+        pods = self.cluster.descendant_pods(workload.key)
         return [pod for pod in pods if not (pod.spec.node_name or pod.is_terminating)]
 
     def as_patch(self, change: Change) -> Sequence[Operation]:

@@ -152,7 +152,7 @@ def harms_of_loosening(kinds: Iterable[str]) -> frozenset[Harm]:
 def _target(change: Change) -> WorkloadKey | None:
     """Return the key of the object that a change edits, or None if the change has no single target."""
     target = change_target(change)
-    return WorkloadKey(target.kind, target.namespace, target.name) if target else None
+    return target.key if target else None
 
 
 def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], cluster: Store) -> Iterator[str]:
@@ -359,6 +359,5 @@ def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, a
 
 def _victims(step: ChangeStep, result: SimulationResult) -> set[str]:
     """Return the pods that are preempted by the workloads which a step changes. Others are the user's own doing."""
-    targets = filter(None, map(change_target, step.changes))
-    changed = {(target.kind, target.namespace, target.name) for target in targets}
+    changed = set(map(_target, step.changes))
     return {victim for pod in result.tasks if pod.victims and pod.workload in changed for victim in pod.victims}

@@ -58,7 +58,7 @@ def change_step(fix: CandidateFix, target: PatchTarget, definitions: Definitions
     if target.owner:  # The owner would undo a direct edit.
         manual_targets.update(target.targets)
     manual_targets.discard(None)
-    workload_name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
+    workload_name = str(target.target.key)
     changed_objects = filter(None, map(change_target, changes))
     changes_workload = any(changed.path == target.target.path for changed in changed_objects)
     return ChangeStep(

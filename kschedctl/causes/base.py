@@ -346,3 +346,8 @@ def named(obj: TopLevel | WorkloadKey) -> NamedObject:
     if isinstance(obj, WorkloadKey):
         return NamedObject(kind=obj.kind, namespace=obj.namespace or None, name=obj.name)
     return NamedObject(kind=type(obj).__name__, namespace=obj.metadata.namespace or None, name=obj.name)
+
+
+def key_of_named(obj: NamedObject) -> WorkloadKey:
+    """Undo `named`."""
+    return WorkloadKey(obj.kind, obj.namespace or "", obj.name)

@@ -10,11 +10,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import RuleViolation
+from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.wording import option_reference
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.proposal import Proposal
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 
 _STATELESS_KINDS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES) - {"StatefulSet"}
@@ -38,7 +38,7 @@ def with_recreation(
     alternative = tool_steps.pop() if uses_tool else _deletion_advice(keys, flags)
     deletion = Proposal(
         f"Delete the live {'objects' if keys[1:] else keys[0].kind} first, as {flags} simulates",
-        deletions=[NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name) for key in keys],
+        deletions=[named(key) for key in keys],
         other_advice=finding.next_step,
         is_workaround=True,
         is_test_only=uses_tool or any(key.kind not in _STATELESS_KINDS for key in keys),

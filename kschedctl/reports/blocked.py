@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import force_setattr
 
-from kschedctl.causes.base import named
+from kschedctl.causes.base import key_of_named, named
 from kschedctl.objects.report_object import NamedObject, doc
 from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.model import API_VERSION, Blocked, BlockedList, Findings, Report, Verdict
@@ -46,13 +46,12 @@ def named_workload(name: str) -> NamedObject:
 
 def short_title(title: str) -> str:
     """Name `[NAMESPACE/]KIND/NAME` in a sentence, as `shop/web`."""
-    key = WorkloadKey.parse(title)
-    return f"{key.namespace}/{key.name}"
+    return WorkloadKey.parse(title).full_name
 
 
 def title_of(workload: NamedObject) -> str:
     """Return `NAMESPACE/KIND/NAME`."""
-    return str(WorkloadKey(workload.kind, workload.namespace or "", workload.name))
+    return str(key_of_named(workload))
 
 
 def merged_entries(lists: Iterable[Iterable[Blocked]]) -> list[Blocked]:

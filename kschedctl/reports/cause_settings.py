@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.steps.suspect import REQUIRED, WITNESSES
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import split_pointer
@@ -276,8 +277,7 @@ def _has_short_history(setting: Setting) -> bool:
 def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
     label = setting.label or _subject(setting)
     if names_owner and setting.path and (owner := setting.object):
-        name = f"{owner.namespace}/{owner.name}" if owner.namespace else owner.name
-        label += f" of {owner.kind} {name}"
+        label += f" of {owner.kind} {key_of_named(owner).full_name}"
     if not (setting.path and _has_short_history(setting)):
         return as_sentence(_change_text(label, setting))
     is_release = setting.source in BEFORE_RELEASE

@@ -200,5 +200,5 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
-        consequence=weakening_clause(WorkloadKey(target.kind, target.namespace, target.name)),
+        consequence=weakening_clause(target.key),
     )

@@ -13,6 +13,7 @@ from kschedctl.advice.harms import harms_of_loosening
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import deletion_clause, object_changes, with_unstarted_pods_deleted
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
@@ -28,7 +29,6 @@ from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.template_proposals import leave_failed_nodes, respect_cordons
-from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 
 _MAX_ALTERNATIVES: Final = 2
@@ -75,14 +75,14 @@ def _proposals_by_obstacle(trials: Trials, failures: Failures) -> Iterator[Itera
 
 def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Steps = ()) -> ChangeStep | None:
     """Return a proposal as a step that follows the `earlier` ones, or None if it cannot be made."""
-    deleted = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in proposal.deletions]
+    deleted = [key_of_named(obj) for obj in proposal.deletions]
     changes: list[Change] = [Delete(Reference(*key).path) for key in deleted]
     changes += map(AddObject, proposal.new_objects)
     places = []
     restarted = []
     live_kinds = []
     for proposed in proposal.patches:
-        key = WorkloadKey(proposed.object.kind, proposed.object.namespace or "", proposed.object.name)
+        key = key_of_named(proposed.object)
         places.append(str(key))
         target = Reference(*key)
         document = definitions.document(target, changes_of(earlier))

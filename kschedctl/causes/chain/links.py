@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS
 from kschedctl.causes.agents.node_agents import AgentFault, csi_agents, csi_provisioners, network_agents
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.base import BlockedWorkload, key_of_named
 from kschedctl.causes.chain.states import WorkloadStates
 from kschedctl.causes.pods.awaited_pods import lasting_workloads
 from kschedctl.causes.pools.autoscalers import AutoscalerDown
@@ -90,7 +90,7 @@ def _workloads_named_by_cause(entry: BlockedWorkload, states: WorkloadStates) ->
     for remark in cause.remarks:
         if isinstance(remark, AutoscalerDown) and remark.deployment:
             deployment = remark.deployment
-            autoscaler = WorkloadKey(deployment.kind, deployment.namespace or "", deployment.name)
+            autoscaler = key_of_named(deployment)
             text = f"$waiter needs a new node from {remark.autoscaler}, which runs as $awaited."
             yield LinkCandidate(autoscaler, "Autoscaler", text)
 

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
+from kschedctl.workloads import WorkloadKey
 
 
 class Reference(Struct, frozen=True):
@@ -29,8 +30,12 @@ class Reference(Struct, frozen=True):
     is_synthesized: bool = False
 
     def __str__(self) -> str:
-        prefix = f"{self.namespace}/" if self.namespace else ""
-        return f"{self.kind} {prefix}{self.name}"
+        return f"{self.kind} {self.key.full_name}"
+
+    @property
+    def key(self) -> WorkloadKey:
+        """The object's kind, namespace and name."""
+        return WorkloadKey(self.kind, self.namespace, self.name)
 
     @property
     def path(self) -> str:

@@ -21,7 +21,7 @@ from typing import Any, Final
 from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
+from kschedctl.causes.base import key_of_named, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount
 from kschedctl.causes.managed_labels import is_maintenance_taint
 from kschedctl.causes.owners import in_workload
@@ -549,7 +549,7 @@ def _is_about_nominal_quota(mismatch: Mismatch) -> bool:
 def _owner(setting: Setting | None) -> WorkloadKey | None:
     """Return the key of the object that has a field, or None if there is no field or it belongs to the pod."""
     obj = setting.object if setting else None
-    return None if obj is None else WorkloadKey(obj.kind, obj.namespace or "", obj.name)
+    return None if obj is None else key_of_named(obj)
 
 
 def _field_name(tokens: Tokens) -> str:

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.comparisons.nodes import compare_labels, compare_tolerations
 from kschedctl.causes.comparisons.witnesses import Witnesses
 from kschedctl.causes.steps.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
@@ -233,7 +234,7 @@ def object_suspects(
     for mismatch in mismatches:
         owner = mismatch.has.object if mismatch.has else None
         if owner is not None and mismatch.required is not UNSET:
-            key = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
+            key = key_of_named(owner)
             mismatches_by_object.setdefault(key, []).append(mismatch)
     for key, object_mismatches in mismatches_by_object.items():
         if _changed_path(object_mismatches[0]):

@@ -17,7 +17,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
-from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.base import BlockedWorkload, key_of_named, named
 from kschedctl.causes.diagnosis.blocked import blocked_workloads
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
@@ -273,8 +273,7 @@ def _open_groups(groups: Iterable[Sequence[_RiskRow]]) -> list[list[FoundRisk]]:
 
 def _workload(report: Explanation) -> WorkloadKey:
     assert report.shortfall is not None
-    workload = report.shortfall.workload
-    return WorkloadKey(workload.kind, workload.namespace or "", workload.name)
+    return key_of_named(report.shortfall.workload)
 
 
 def _shortfall_risks(

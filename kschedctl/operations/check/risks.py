@@ -25,7 +25,6 @@ from kschedctl.operations.shared.diagnosis.risk_causes import (
     lost_together,
     without_control_plane,
 )
-from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
@@ -221,13 +220,12 @@ class ClusterRisks:
 
     @cached_property
     def _diagnoser(self) -> Diagnoser:
-        named = (
-            (named_workload(name), finding)
+        refusals = {
+            WorkloadKey.parse(name): finding
             for finding in self._findings
             if finding.blocks
             for name in finding.workloads
-        )
-        refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): finding for key, finding in named}
+        }
         # A finding may name an operator's resource, while the risks are those of its workloads.
         refusals = {own: finding for key, finding in refusals.items() for own in self._workloads_below(key)}
         return Diagnoser(self.cluster, refusals, diagnoses=not self._is_review)

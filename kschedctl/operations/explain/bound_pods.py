@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
+from kschedctl.causes.base import key_of_named
 from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -75,8 +76,7 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     def diagnosed(report: Explanation, pod_record: PodRecord) -> Explanation:
         if report.shortfall is None:
             return report
-        owner = report.shortfall.workload
-        workload = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
+        workload = key_of_named(report.shortfall.workload)
         reason = report.shortfall.blocked_by.reason
         entry = cause_of_reason(reason, workload).entry(1, pod_record.pod.source)
         return blocked.with_blocked(replace(report, fixes=fixes.of(workload, reason)), settled, [entry])

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
 from kschedctl.admission.defaults import default_pod_spec
+from kschedctl.causes.base import named
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests, to_saturated_units
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.consolidation.model import (
     ClusterSize,
     RecommendationRemark,
@@ -22,7 +22,6 @@ from kschedctl.reports.consolidation.model import (
 from kschedctl.whatif.changes.utilization import Utilization, is_tainted_control_plane
 from kschedctl.whatif.node_planning.consolidation import ConsolidationResult
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan
-from kschedctl.workloads import WorkloadKey
 
 _NodePrices = Mapping[str, tuple[str, float]]
 """For each node, the resource that limits its pool, and the price of one unit of it."""
@@ -40,7 +39,7 @@ def right_sizing_report(plan: RightSizedPlan, *, fits: bool) -> RightSizingRepor
         both=_size_after(both, len(nodes), names) if fits else None,
         workloads=_workloads(plan),
         remarks=[
-            RecommendationRemark(_named(remark.workload), remark.container or None, remark.reason, remark.text)
+            RecommendationRemark(named(remark.workload), remark.container or None, remark.reason, remark.text)
             for right_sizing in both.simulation.api_state.right_sizings
             for remark in right_sizing.remarks
         ],
@@ -81,10 +80,6 @@ def _compared_nodes(plan: RightSizedPlan) -> set[str]:
     return {node.name for node in workers if not pools or pool_or_instance_type(node) in pools}
 
 
-def _named(key: WorkloadKey) -> NamedObject:
-    return NamedObject(kind=key.kind, namespace=key.namespace, name=key.name)
-
-
 def _size_after(result: ConsolidationResult, total: int, nodes: Collection[str]) -> ClusterSize:
     return _size(total - len(result.removals), result.cost - result.savings, result.utilization_after, nodes)
 
@@ -107,7 +102,7 @@ def _workloads(plan: RightSizedPlan) -> list[ResizedWorkload]:
     total = sum(savings.values()) or 1
     return [
         ResizedWorkload(
-            _named(key),
+            named(key),
             _total_requests(before.descendant_pods(key)),
             _total_requests(after.descendant_pods(key)),
             round(savings[key] / total, 4),

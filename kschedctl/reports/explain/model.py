@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
@@ -466,8 +467,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         if self.eviction is not None:
             return [failure("evicted", self.eviction.wording.reason, workloads=[str(workload_of_pod(self.pod))])]
         if self.shortfall is not None:
-            workload = self.shortfall.workload
-            key = WorkloadKey(workload.kind, workload.namespace or "", workload.name)
+            key = key_of_named(self.shortfall.workload)
             return [self.shortfall.blocked_by.failure([str(key)])]
         if self.own_failure is not None:
             key = workload_of_pod(self.pod)

@@ -8,9 +8,8 @@ from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_sum
-from kschedctl.reports.diagnostic.subject import ScreenSubject
+from kschedctl.reports.diagnostic.subject import ScreenSubject, short_name
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
 from kschedctl.reports.layout.document import RECORDED_LABEL, Block, FactList
 from kschedctl.reports.layout.output_media import SHORT_ROW_LIMITS
@@ -21,10 +20,10 @@ def with_kueue_subject(subject: ScreenSubject, decision: KueueDecision | None) -
     """Say that Kueue admits the workload, and at whose expense. If it does not, that is the workload's cause."""
     if decision is None or not decision.admitted:
         return subject
-    title = f"{decision.workload.kind} {_name(decision.workload)}"
+    title = f"{decision.workload.kind} {short_name(decision.workload)}"
     if not decision.victims:
         return replace(subject, evidence=[*subject.evidence, f"Kueue admits {title}."])
-    victims = format_names([_name(victim.workload) for victim in decision.victims])
+    victims = format_names([short_name(victim.workload) for victim in decision.victims])
     return replace(
         subject,
         result=f"{subject.result} after Kueue preempts {plural(len(decision.victims), 'workload')}",
@@ -51,10 +50,6 @@ def kueue_blocks(decision: KueueDecision | None, *, is_brief: bool = False) -> l
     if decision.recorded and decision.recorded not in decision.cause:
         messages.append((RECORDED_LABEL, decision.recorded))
     return [*_waiting_blocks(decision, queue), FactList.from_pairs([] if is_brief else messages)]
-
-
-def _name(workload: NamedObject) -> str:
-    return f"{workload.namespace}/{workload.name}"
 
 
 def _admitted_rows(decision: KueueDecision) -> Iterator[tuple[str, str]]:
@@ -88,7 +83,7 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
 
 
 def _user_text(user: QuotaUser, decision: KueueDecision) -> str:
-    name = user.workload.name if user.workload.namespace == decision.workload.namespace else _name(user.workload)
+    name = user.workload.name if user.workload.namespace == decision.workload.namespace else short_name(user.workload)
     queue = "" if user.cluster_queue == decision.cluster_queue else f" in {user.cluster_queue}"
     return f"{user.workload.kind} {name} ({format_sum(user.resource, user.amount)}{queue})"
 

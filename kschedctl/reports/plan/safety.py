@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
+from kschedctl.causes.base import named
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.workloads import WorkloadKey
 
@@ -45,12 +47,12 @@ class PlanSafety(ReportObject, frozen=True, kw_only=True):
 
 def named_workloads(keys: Iterable[WorkloadKey]) -> list[NamedObject]:
     """Return each workload once, as reports name objects."""
-    return [NamedObject(kind=key.kind, namespace=key.namespace, name=key.name) for key in sorted(set(keys))]
+    return [named(key) for key in sorted(set(keys))]
 
 
 def workload_names(workloads: Sequence[NamedObject]) -> str:
     """Name the first of some workloads, and count the others."""
-    return format_names([f"{workload.namespace}/{workload.name}" for workload in workloads], 1)
+    return format_names(list(map(short_name, workloads)), 1)
 
 
 def exposure_text(minimum: BareMinimum) -> str:

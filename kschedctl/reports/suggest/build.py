@@ -13,11 +13,11 @@ from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.kubectl import for_all_nodes
 from kschedctl.advice.workload_changes import merged_changes
+from kschedctl.causes.base import named
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
 from kschedctl.causes.steps.candidate_fix import joined_instructions
 from kschedctl.causes.steps.description import highest_risk
-from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, FixScope, Trait
 from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
@@ -45,7 +45,6 @@ from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Scale
 from kschedctl.whatif.changes.immutable_patches import with_recreation
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.workloads import WorkloadKey
 
 _MAX_SHARED_SETTINGS: Final = 6
 
@@ -71,7 +70,7 @@ def fix_report(fix: Fix) -> FixReport:
         text=_with_places(fix.steps) if is_for_workload else ". ".join(step.text for step in steps),
         proof=fix.proof,
         risk=str(fix.risk),
-        helps=list(map(_named, sorted(fix.helps))),
+        helps=list(map(named, sorted(fix.helps))),
         corrects=corrections,
         changes=[
             change
@@ -153,7 +152,7 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
     settings = _evidence_settings(step) or _patched_settings(step, definitions)
     is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
     workload_keys = step.workloads or (fix.helps if is_for_all else ())
-    settings_by_workload = {_named(key): list[Setting]() for key in sorted(workload_keys)}
+    settings_by_workload = {named(key): list[Setting]() for key in sorted(workload_keys)}
     shared_settings = []
     for setting in settings:
         if setting.object in settings_by_workload:
@@ -168,7 +167,7 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
 def _evidence_settings(step: ChangeStep) -> list[Setting]:
     return [
         Setting(
-            object=_named(evidence.owner),
+            object=named(evidence.owner),
             path=evidence.path,
             value=evidence.now,
             before=evidence.before,
@@ -176,22 +175,18 @@ def _evidence_settings(step: ChangeStep) -> list[Setting]:
             label=evidence.label,
         )
         if evidence.source
-        else Setting(object=_named(evidence.owner), path=evidence.path, value=evidence.now or None)
+        else Setting(object=named(evidence.owner), path=evidence.path, value=evidence.now or None)
         for evidence in step.evidence
     ]
 
 
 def _patched_settings(step: ChangeStep, definitions: Definitions) -> list[Setting]:
     return [
-        Setting(object=_named(target), path=operation["path"].removesuffix("/-"))
+        Setting(object=named(target.key), path=operation["path"].removesuffix("/-"))
         for change in step.changes
         if (target := change_target(change)) is not None
         for operation in definitions.as_patch(change)
     ]
-
-
-def _named(key: WorkloadKey | Reference) -> NamedObject:
-    return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
 
 
 def _change_reports(
@@ -206,7 +201,7 @@ def _change_reports(
 def _change_report(change: Change, commands: list[str], definitions: Definitions) -> FixChange:
     target = change_target(change)
     if target is not None:
-        subject = _named(target)
+        subject = named(target.key)
     elif isinstance(change, AddNode):
         subject = NamedObject(
             kind="NewNode", name=change.like or change.name or (change.template.name if change.template else "")

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any, cast
 
+from kschedctl.causes.base import named
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.fixes import HelmValue, ManifestEdit
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.manifest_edits import TextEdit, text_edits
@@ -36,7 +36,7 @@ class ReleaseEditor:
             return
         document = next(document for document in self._release.raw_input.documents if index in document.object_indexes)
         key = reference_key(patch.reference)
-        owner = NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
+        owner = named(key)
         place = document.place
         file = place.file or ""
         before = self._patched_by_index.get(index) or _as_json(document.data)

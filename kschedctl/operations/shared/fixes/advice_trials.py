@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kschedctl.advice.definitions import change_target
 from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.advice.sources.proposal_steps import step_of_proposal
+from kschedctl.causes.base import key_of_named
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
@@ -31,7 +32,6 @@ from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_TESTED: Final = 3
@@ -94,7 +94,7 @@ class AdviceTrials(Struct, frozen=True):
             outcome = _outcome(after, proposal, problem, others)
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
-        blocked = [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in problem.workloads]
+        blocked = [key_of_named(obj) for obj in problem.workloads]
         fixes = tested_advice(tuple(steps), definitions, ask, blocked)
         results = [AdviceResult(problem.source, proposal_by_changes[repr(fix.changes)], fix) for fix in fixes]
         return [result for result in results if result.passes] or results[:1]

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.question import TrialInputs
 from kschedctl.advice.trials import trial_options
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.diagnosis.blocked import blocked_workloads
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.operations.cluster import Cluster
@@ -24,7 +25,6 @@ from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import simulate
-from kschedctl.workloads import WorkloadKey
 
 
 def with_tested_advice(
@@ -38,9 +38,7 @@ def with_tested_advice(
     workloads = [] if requests else [entry.workload for entry in entries]
     workloads += (link.waits_for for entry in entries if entry.root for link in entry.root.links)
     with candidate_errors():
-        asked = AskedPods(
-            cluster, requests, [WorkloadKey(obj.kind, obj.namespace or "", obj.name) for obj in workloads]
-        )
+        asked = AskedPods(cluster, requests, [key_of_named(obj) for obj in workloads])
         if asked.is_too_large:
             return report
         unchanged = _answer_with(asked, ())

@@ -24,7 +24,7 @@ from kschedctl.advice.search.proof import FixQuestion, limited_by
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.sources.start_steps import replacement_steps
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options, without_preemption
-from kschedctl.causes.base import BlockCause
+from kschedctl.causes.base import BlockCause, key_of_named
 from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
@@ -203,8 +203,7 @@ def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[Fix]:
     """Return the fixes with which a pod and all workloads that it waits for get their pods, or at least the root."""
     if not root.is_simulated:
         return [limited_by(fix, STILL_FAILS) for fix in _fixes_for_root_alone(request.loaded_cluster, root)[:1]]
-    awaited = [link.waits_for for link in root.links]
-    keys = [WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in awaited]
+    keys = [key_of_named(link.waits_for) for link in root.links]
     fixes = fixes_for_all(request.loaded_cluster, [request], keys)
     return [fix for fix in fixes if fix.is_complete]
 
@@ -213,7 +212,7 @@ def _fixes_for_root_alone(cluster: Cluster, root: ChainRoot) -> list[Fix]:
     """Return the fixes that get the pending pods of a chain's root scheduled."""
     if root.stage != "schedule" or root.is_cycle:
         return []
-    key = WorkloadKey(root.workload.kind, root.workload.namespace or "", root.workload.name)
+    key = key_of_named(root.workload)
     pod_names = {pod.name for pod in cluster.records.store.descendant_pods(key)}
     requests = [
         request for request in requests_for_pending_pods(cluster, key.namespace) if request.pod.name in pod_names

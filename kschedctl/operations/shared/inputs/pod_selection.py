@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.causes.base import named
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.checks.admission import write_findings
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
@@ -24,7 +25,6 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.manifests import read_manifests
@@ -141,7 +141,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         )
         return replace(
             summary,
-            owner=owner and NamedObject(kind=owner.kind, namespace=owner.namespace, name=owner.name),
+            owner=owner and named(owner),
             exists=isinstance(self.pod, PodRecord),
             statuses=list(self.statuses),
         )

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.since.culprits import culprit_sets
 from kschedctl.causes.since.difference import StateDifference
 from kschedctl.causes.since.restorations import restoration_of
@@ -58,10 +59,7 @@ class _OutOfTrialsError(Exception):
 
 def blocked_settings(entries: Iterable[Blocked]) -> BlockedSettings:
     """Convert the entries of a report."""
-    return {
-        WorkloadKey(entry.workload.kind, entry.workload.namespace or "", entry.workload.name): entry.cause.settings
-        for entry in entries
-    }
+    return {key_of_named(entry.workload): entry.cause.settings for entry in entries}
 
 
 def since_for_simulations(
