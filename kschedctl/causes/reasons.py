@@ -25,6 +25,8 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, marks_foreign_node, marks_out_of_service
 
 SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
+"""The causes that allow only one pod per node or domain."""
 _NARROWING_ORDER: Final = (
     CauseCode.NODE_NAME,
     *SELECTING_CAUSES,

@@ -142,7 +142,7 @@ def uncollected_claim(gaps: Gaps, session: Session, pod: Pod) -> str | None:
     """Return the cause if a pod's PVC was not collected. No filter runs without it."""
     if PersistentVolumeClaim not in gaps:
         return None
-    names = (source.claim_name for volume in pod.spec.volumes if (source := volume.persistent_volume_claim))
+    names = pod.spec.claim_names
     has_all = all(session.cluster.objects.find(PersistentVolumeClaim, name, pod.namespace) for name in names)
     return None if has_all else _describe_cause(gaps, [PersistentVolumeClaim])
 

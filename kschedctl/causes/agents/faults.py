@@ -256,7 +256,7 @@ def _unhealthy_state(pod: Pod, *, is_bound: bool) -> str:
     """Return words such as "pending" or "in CrashLoopBackOff", or an empty string if the pod seems to work."""
     if not (is_bound or pod.spec.node_name):
         return "pending"
-    for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+    for status in pod.status.all_container_statuses:
         if status.waiting_reason:
             return f"in {status.waiting_reason}"
     is_unready = any((condition.type, condition.status) == ("Ready", "False") for condition in pod.status.conditions)

@@ -11,20 +11,18 @@ from collections.abc import Sequence
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
-from kschedctl.objects.well_known import BETA_ZONE, UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.workloads import WorkloadKey
-
-ZONE_KEYS = (ZONE, BETA_ZONE)
 
 
 class ClusterAsLoaded:
     """The reachable nodes of the input with their zones, and its Deployments, StatefulSets and HPAs."""
 
     def __init__(self, objects: Sequence[TopLevel]) -> None:
-        self.nodes = [obj for obj in objects if isinstance(obj, Node) and is_reachable(obj)]
+        self.nodes = [obj for obj in objects if isinstance(obj, Node) and not is_unreachable(obj)]
         self.zones = {node.metadata.first_label(ZONE_KEYS) for node in self.nodes}
         self.autoscalers = {obj.full_name: obj for obj in objects if isinstance(obj, HorizontalPodAutoscaler)}
         self.workloads = {
@@ -51,8 +49,3 @@ def current_workload(key: WorkloadKey, cluster: ClusterState) -> Deployment | St
 def desired_replicas(workload: Deployment | StatefulSet) -> int:
     """Return `spec.replicas`, which defaults to 1."""
     return 1 if workload.spec.replicas is None else workload.spec.replicas
-
-
-def is_reachable(node: Node) -> bool:
-    """Return whether a node lacks the `unreachable` taint, which a failed node gets."""
-    return all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)

@@ -11,14 +11,16 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from kschedctl.causes.base import ComparisonCause, Remark
-from kschedctl.causes.changes.as_loaded import ZONE_KEYS, as_loaded, current_workload, desired_replicas, is_reachable
+from kschedctl.causes.changes.as_loaded import as_loaded, current_workload, desired_replicas
 from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of
 from kschedctl.causes.last_resorts import OTHER_ZONE
 from kschedctl.causes.steps.candidate import LastResort
+from kschedctl.objects.node import is_unreachable
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, own_nodes
 
 
@@ -119,7 +121,7 @@ def _lost_zones(cluster: ClusterState) -> set[str | None]:
     """Return the zones that had a reachable node in the input, and have none after the simulated changes."""
     zones = as_loaded(cluster).zones - {None}
     for row, node in enumerate(cluster.nodes.objects):
-        if cluster.present.mask[row] and is_reachable(node):
+        if cluster.present.mask[row] and not is_unreachable(node):
             zones.discard(node.metadata.first_label(ZONE_KEYS))
         if not zones:  # This usually happens after a few nodes, because the node order alternates between zones.
             break
@@ -148,7 +150,9 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
         return
     staying_pods = [pod for pod in bound_pods_of(owner, cluster) if not cluster.pods.terminating[pod.id]]
     node_rows = [cluster.pods.node[pod.id] for pod in staying_pods]
-    running = sum(1 for row in node_rows if cluster.present.mask[row] and is_reachable(cluster.nodes.objects[row]))
+    running = sum(
+        1 for row in node_rows if cluster.present.mask[row] and not is_unreachable(cluster.nodes.objects[row])
+    )
     if running == 0:
         yield Remark("RemainingReplicas", f"no replica of {owner.kind} {owner.name} would be running")
         return

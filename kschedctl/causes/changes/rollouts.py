@@ -21,6 +21,7 @@ from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import PodFacts, bound_pods_of
 from kschedctl.causes.naming import domain_noun, kubectl_command, listed
 from kschedctl.causes.reasons import rejected_nodes
+from kschedctl.causes.stages.quota_demand import surge_limits
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
@@ -34,7 +35,6 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Delete
@@ -204,8 +204,7 @@ def _old_rival(stateful_set: StatefulSet, facts: PodFacts) -> PodRecord | None:
     """
     if facts.main.cause.code not in _ANTI_AFFINITIES or facts.symptom.names_fault or not _pod_exists(facts):
         return None
-    affinity = stateful_set.spec.template.spec.affinity
-    if affinity and affinity.pod_anti_affinity and affinity.pod_anti_affinity.required:
+    if stateful_set.spec.template.spec.anti_affinity.required:
         return None
     unusable_nodes = rejected_nodes(reason for reason in facts.reasons if reason.cause.code not in _ANTI_AFFINITIES)
     old_pods = (
@@ -251,7 +250,7 @@ def old_pods_in_the_way(facts: PodFacts) -> Iterator[Remark]:
     if blocking is None:
         return
     workload = facts.ownership.workload(blocking.workload)
-    max_surge, max_unavailable = _surge_limits(workload)
+    max_surge, max_unavailable = surge_limits(workload)
     are_terminating = all(record.pod.is_terminating for record in blocking.pods)
     if facts.is_settled and (are_terminating or max_unavailable):
         return  # The simulated rollout has already removed all pods that it may.
@@ -362,15 +361,6 @@ def without_surge(workload: Reference, max_unavailable: int = 1) -> ObjectPatch:
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": max_unavailable}}
     field = "updateStrategy" if workload.kind == "DaemonSet" else "strategy"
     return ObjectPatch(workload, (add_op(strategy, "spec", field),))
-
-
-def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
-    """Return a Deployment's maxSurge and maxUnavailable as numbers of pods. Both are None for other kinds."""
-    if not isinstance(workload, Deployment):
-        return None, None
-    replicas = replica_count(workload) or 0
-    strategy = workload.spec.strategy
-    return (0, replicas) if strategy and strategy.type == "Recreate" else resolve_fenceposts(workload, replicas)
 
 
 def _blocking_old_pods(facts: PodFacts) -> _BlockingPods | None:

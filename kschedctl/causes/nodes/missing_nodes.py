@@ -15,7 +15,7 @@ from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import FailedAttempt, bound_pods_of, is_movable
 from kschedctl.causes.filter_wording import node_state
 from kschedctl.causes.naming import NamedNodes, kubectl_command, pools_scope
-from kschedctl.causes.reasons import SHORTAGES, ReasonGroup, only_rejected_by, rejected_nodes
+from kschedctl.causes.reasons import POD_CONFLICTS, SHORTAGES, ReasonGroup, only_rejected_by, rejected_nodes
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.mismatch import field_of
 from kschedctl.objects.node import Node
@@ -26,8 +26,7 @@ from kschedctl.whatif.own_nodes import is_in_service, marks_out_of_service, own_
 
 NODES_DOWN: Final = "NodesDown"
 """The code of the remark that faulty nodes are the cause."""
-_ONE_POD_PER_NODE: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
-_HELD_BY_PODS: Final = (*SHORTAGES, *_ONE_POD_PER_NODE, CauseCode.VOLUME_ATTACH_LIMIT)
+_HELD_BY_PODS: Final = (*SHORTAGES, *POD_CONFLICTS, CauseCode.VOLUME_ATTACH_LIMIT)
 """The rejections that end when a node is emptied."""
 
 
@@ -101,7 +100,7 @@ def capacity_when_emptied(node_name: str, attempt: FailedAttempt) -> int:
     row = cluster.nodes.row_of[node_name]
     staying_requests = [record.pod_class.requests for record in attempt.pods_on([node_name]) if not is_movable(record)]
     upper_bounds = [int(cluster.nodes.allowed_pods[row]) - len(staying_requests)]
-    if attempt.main.cause.code in _ONE_POD_PER_NODE:
+    if attempt.main.cause.code in POD_CONFLICTS:
         upper_bounds.append(1)
     for resource, amount in attempt.decision.pod.pod_class.requests.items():
         if amount > 0:

@@ -110,13 +110,6 @@ def selects_pool(spec: PodSpec) -> bool:
     return any(not key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for key, _ in _required_labels(spec))
 
 
-def selected_label_keys(spec: PodSpec) -> set[str]:
-    """Return the node labels that a pod's nodeSelector or required node affinity reads, with any operator."""
-    node_affinity = spec.affinity.node_affinity if spec.affinity else None
-    terms = node_affinity.required.node_selector_terms if node_affinity and node_affinity.required else ()
-    return {*(spec.node_selector or ()), *(rule.key for term in terms for rule in term.match_expressions)}
-
-
 def selects_value(spec: PodSpec, value: str) -> bool:
     """Return whether a pod requires a label with this value, as one that selects arm64 for taint arch=arm64 does."""
     return any(value in values for _, values in _required_labels(spec))

@@ -5,18 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from msgspec import to_builtins
+from msgspec.structs import replace
 
 from kschedctl.causes.placement.uneven import UnevenCause
-from kschedctl.causes.pods.replicas_together import spread_candidates
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.pods.replicas_together import spread_candidates, spreading_step
 from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod import Pod
-from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.pod_distribution import PodDistribution, SpreadSetting, spread_rules
-from kschedctl.workloads import workload_key
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 
@@ -45,14 +42,5 @@ def _set_field(
     workload: Deployment | StatefulSet, rule: SpreadSetting, field: str, value: object, instruction: str
 ) -> ChangeStep:
     """Return the step that sets one field of a spread constraint or anti-affinity term in the pod template."""
-    key = workload_key(workload)
     operation = add_op(value, "spec", "template", "spec", *rule.path, field)
-    return ChangeStep(
-        FixKind.SPREAD_ADD,
-        instruction,
-        changes=(JsonPatch(Reference(*key).path, (operation,)),),
-        consequence="That restarts the pods.",
-        subject=str(key),
-        workloads=frozenset([key]),
-        places=(str(key),),
-    )
+    return replace(spreading_step(workload, instruction, [operation]), consequence="That restarts the pods.")

@@ -15,7 +15,7 @@ from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import titles
 from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity
-from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.reasons import POD_CONFLICTS, only_rejected_by
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
@@ -29,7 +29,6 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import is_scaled_to_zero, key_of
 
-_ONE_PER_DOMAIN: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
 _WEAKER_AFFINITY: Final = frozenset({FixKind.AFFINITY_DROP, FixKind.AFFINITY_RELAX})
 
 
@@ -56,7 +55,7 @@ def awaited_pods(facts: PodFacts) -> Iterator[BlockCause]:
         return
     has_bound_match, pending_matches = _matching_pods(facts)
     main_code = facts.main.cause.code
-    if has_bound_match and main_code in _ONE_PER_DOMAIN and only_rejected_by(affinity, facts.reasons):
+    if has_bound_match and main_code in POD_CONFLICTS and only_rejected_by(affinity, facts.reasons):
         # Each matching pod can have only one replica next to it, so this replica needs one more matching pod.
         awaited = pending_matches
     elif not has_bound_match and main_code == CauseCode.POD_AFFINITY:

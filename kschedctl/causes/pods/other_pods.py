@@ -151,12 +151,11 @@ def _replicated_owner(facts: PodFacts) -> Deployment | StatefulSet | None:
 
 def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, topology_key: str) -> bool:
     """Return whether a required anti-affinity term over `topology_key` matches the workload's own pods."""
-    rules = spec.affinity.pod_anti_affinity if spec.affinity else None
     try:
         return any(
             term.topology_key == topology_key
             and parse_label_selector(term.label_selector).matches(workload.spec.template.metadata.labels)
-            for term in (rules.required if rules else ())
+            for term in spec.anti_affinity.required
         )
     except SelectorError:
         return False

@@ -53,8 +53,7 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[CandidateSteps]]:
 
 def weaker_anti_affinity(pod: Pod, topology_key: str) -> Iterator[CandidateStep]:
     """Yield the ways to let replicas share a domain of `topology_key`: allow one per node, or make it preferred."""
-    rules = pod.spec.affinity.pod_anti_affinity if pod.spec.affinity else None
-    for term_index, term in enumerate(rules.required if rules else ()):
+    for term_index, term in enumerate(pod.spec.anti_affinity.required):
         if term.topology_key == topology_key:
             patch = _topology_key_patch("podAntiAffinity", term_index, HOSTNAME)
             text = f"Set the anti-affinity's topologyKey to {HOSTNAME}"

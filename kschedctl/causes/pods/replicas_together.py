@@ -77,7 +77,7 @@ def spread_candidates(workload: Deployment | StatefulSet, topology_key: str) -> 
         }
         fields_text = _fields_text({**_STRICT_FIELDS, **revision_keys})
         text = f"Add a topology spread constraint on {topology_key} with {fields_text}"
-        yield _patch_step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS_PATH, "-")])
+        yield spreading_step(workload, text, [add_with_parents(document, new_constraint, *_CONSTRAINTS_PATH, "-")])
         return
     constraint = document["spec"]["template"]["spec"]["topologySpreadConstraints"][index]
     label_keys = constraint.get("matchLabelKeys", [])
@@ -104,14 +104,15 @@ def _edit_step(
 ) -> ChangeStep:
     """Return the step that sets `fields` in the workload's existing spread constraint at `index`."""
     operations = [add_op(value, *_CONSTRAINTS_PATH, index, name) for name, value in fields.items()]
-    return _patch_step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
+    return spreading_step(workload, f"Set {_fields_text(fields)} for the spread over {topology_key}", operations)
 
 
 def _fields_text(fields: dict[str, object]) -> str:
     return format_names([f"{name}: {value_text(value)}" for name, value in fields.items()], len(fields))
 
 
-def _patch_step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
+def spreading_step(workload: Deployment | StatefulSet, text: str, operations: Sequence[Operation]) -> ChangeStep:
+    """Return the step that patches the rules by which a workload is spread."""
     key = workload_key(workload)
     patch = JsonPatch(Reference(*key).path, tuple(operations))
     return ChangeStep(

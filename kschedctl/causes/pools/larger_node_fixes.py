@@ -13,7 +13,6 @@ from typing import Final
 
 from kschedctl.causes.last_resorts import DIVISIBLE_RESOURCES
 from kschedctl.causes.lost_groups import zones_without_new_nodes
-from kschedctl.causes.nodes.node_affinity_fixes import selected_label_keys
 from kschedctl.causes.pools.new_node_fixes import (
     needs_several_zones,
     new_node_objects,
@@ -36,6 +35,7 @@ from kschedctl.products.node_types import is_size_label
 from kschedctl.simulation.node_edits import with_allocatable
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.uneven_labels import selected_label_keys
 
 _SIZE_FACTORS: Final = (1, 2, 4, 8, 16)
 """A request that needs a still larger node is more likely a mistake."""

@@ -26,7 +26,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
@@ -35,7 +35,7 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.units import format_quantity, format_resource_amount
-from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.volumes.claims import claim_uses
@@ -132,13 +132,12 @@ def needs_several_zones(context: FixContext) -> bool:
     """Return whether the replicas may need new nodes in several zones."""
     spec = context.spec
     owner = context.pod.metadata.controller
-    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
     topology_keys = [
         constraint.topology_key
         for constraint in spec.topology_spread_constraints
         if constraint.when_unsatisfiable == "DoNotSchedule"
     ]
-    topology_keys += [term.topology_key for term in (anti_affinity.required if anti_affinity else ())]
+    topology_keys += [term.topology_key for term in spec.anti_affinity.required]
     return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and volume_topology(context))
 
 
@@ -244,7 +243,7 @@ def _trade_off_warning(context: FixContext, copies: Sequence[_NodeCopy]) -> str:
 
 def _healthy_zones(context: FixContext) -> set[str | None]:
     """Return the zones that have at least one reachable node."""
-    return {_zone(node) for node in context.nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
+    return {_zone(node) for node in context.nodes if not is_unreachable(node)}
 
 
 def _needs_devices(context: FixContext) -> bool:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.naming import kubectl_command
+from kschedctl.causes.reasons import POD_CONFLICTS, SHORTAGES
 from kschedctl.causes.recorded.claims import missing_claim_wording, unbound_claim_wording
 from kschedctl.causes.recorded.evidence import (
     conflicts,
@@ -44,8 +45,6 @@ from kschedctl.whatif.changes.losses import with_price_of_restart
 from kschedctl.whatif.changes.object_changes import StrategicPatch
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
-_ONE_POD_PER_NODE: Final = (CauseCode.HOST_PORT, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
-_SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
 _TAINTED: Final = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
 
 
@@ -107,7 +106,7 @@ def recorded_rejection(pod: Pod, message: str, records: Records, *, has_all_pods
     wording = Wording(", and ".join(clauses), evidence[main], _advice(main, reasons, pod, records))
     if _spread_needs_tainted_nodes(reasons):
         wording = with_taint_policy(wording, pod, records.store)
-    if main.kind.code in _ONE_POD_PER_NODE:
+    if main.kind.code in POD_CONFLICTS:
         wording = _with_rollout_advice(wording, pod, main.node_count, records)
     if any(reason.kind.code == CauseCode.VOLUME_TOPOLOGY for reason in leading_reasons):
         wording = with_bound_volumes(wording, main.kind.code, pod, records.store)
@@ -166,7 +165,7 @@ def _advice(main: _CountedReason, reasons: Sequence[_CountedReason], pod: Pod, r
             advice += ", and whether it needs a toleration"
     else:
         advice = main.kind.advice.format(owner=records.store.workload_of(pod).full_name, **values)
-    if main.kind.code in _SHORTAGES and CauseCode.NODE_SELECTOR in codes:
+    if main.kind.code in SHORTAGES and CauseCode.NODE_SELECTOR in codes:
         advice += f". The node must match the pod's {' and '.join(_node_selections(pod))}"
     if main.kind.code == CauseCode.NODE_SELECTOR and CauseCode.UNTOLERATED_TAINT in codes:
         # Taints are checked first, so the message does not show whether the tainted nodes match the selector.

@@ -44,7 +44,7 @@ def rewind_pods(pods: Sequence[Pod], template: PodTemplateSpec, old_template: Po
 
 def _replaces_failing_images(pod: Pod, spec: PodSpec) -> bool:
     """Return whether a pod fails to pull some images, and `spec` uses none of those images."""
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    statuses = pod.status.all_container_statuses
     failing = {status.name for status in statuses if "Image" in status.waiting_reason}
     images = {container.image for container in pod.spec.all_containers if container.name in failing}
     return bool(images) and images.isdisjoint(container.image for container in spec.all_containers)

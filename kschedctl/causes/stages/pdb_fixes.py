@@ -160,7 +160,7 @@ def _is_singleton(deployment: Deployment) -> bool:
     """Return whether a second replica might corrupt the first one's state."""
     spec = deployment.spec
     uses_recreate = spec.strategy is not None and spec.strategy.type == "Recreate"
-    has_data = any(volume.persistent_volume_claim for volume in spec.template.spec.volumes)
+    has_data = bool(spec.template.spec.claim_names)
     return has_data or (uses_recreate and replica_count(deployment) == 1)
 
 

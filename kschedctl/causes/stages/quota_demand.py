@@ -97,13 +97,17 @@ def quota_demand(
 
 def max_unavailable_pods(workload: Workload) -> int:
     """Return how many old pods a rollout stops before it needs a new one. Other kinds than Deployment count as 1."""
+    _, max_unavailable = surge_limits(workload)
+    return 1 if max_unavailable is None else max_unavailable
+
+
+def surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
+    """Return a Deployment's maxSurge and maxUnavailable as numbers of pods. Both are None for other kinds."""
     if not isinstance(workload, Deployment):
-        return 1
+        return None, None
     replicas = replica_count(workload) or 0
-    if workload.spec.strategy and workload.spec.strategy.type == "Recreate":
-        return replicas
-    _, max_unavailable = resolve_fenceposts(workload, replicas)
-    return max_unavailable
+    strategy = workload.spec.strategy
+    return (0, replicas) if strategy and strategy.type == "Recreate" else resolve_fenceposts(workload, replicas)
 
 
 def limits_exceeded_at_peak(demands: Sequence[QuotaDemand], session: Session) -> Iterator[ExceededLimit]:

@@ -226,8 +226,7 @@ def _claims_bound_at(location: str, spec: PodSpec, namespace: str, objects: Obje
 
     The scheduler reports only the first such PVC, but each of them ties the pod to that place.
     """
-    sources = (volume.persistent_volume_claim for volume in spec.volumes)
-    for name in dict.fromkeys(source.claim_name for source in sources if source):
+    for name in dict.fromkeys(spec.claim_names):
         claim = objects.find(PersistentVolumeClaim, name, namespace)
         volume = trace_claim(claim, objects).volume if claim else None
         if volume and location and _location_text(volume) == location:

@@ -10,7 +10,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.stages import Stage
 
 CONTROL_PLANE_STALLED = register(
@@ -32,7 +32,7 @@ def stalled_components(created: CreatedPods) -> Iterator[Finding]:
         return
     from kschedctl.simulation.control_plane import controller_manager_stall, has_built_in_controller, scheduler_stall
 
-    records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
+    records = loaded_records(loaded)
     pods = {
         (record.pod_class.index, bool(record.pod.metadata.creation_timestamp)): record.pod for record in created.pods
     }

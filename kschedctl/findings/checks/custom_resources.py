@@ -195,7 +195,7 @@ def _kept_pod_findings(manifests: AppliedObjects) -> Iterator[Finding]:
         pods = list(_pods_and_templates([*pods_by_owner[owner], *templates[owner]]))
         is_selected = any(selector.matches(pod.metadata.labels) for selector in selectors for pod in pods)
         # A real replacement has to follow its volume, unlike the additional pod.
-        has_claims = any(volume.persistent_volume_claim for pod in pods for volume in pod.spec.volumes)
+        has_claims = any(pod.spec.claim_names for pod in pods)
         yield CUSTOM_ROLLOUT.finding(
             f"the existing pods of {title_of(owner)} are counted in addition to its new pods",
             [owner],

@@ -15,6 +15,7 @@ from kschedctl.objects.phrases import as_sentence, count_of_total, format_names,
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
@@ -187,7 +188,7 @@ def skipped_nodes(daemon_set: DaemonSet, session: Session, *, is_asked: bool) ->
 
 def _selection(spec: PodSpec) -> str:
     labels = ",".join(f"{key}={value}" for key, value in (spec.node_selector or {}).items())
-    affinity = spec.affinity and spec.affinity.node_affinity and spec.affinity.node_affinity.required
+    affinity = required_node_affinity(spec)
     values = {"nodeName": spec.node_name, f"nodeSelector {labels}": labels, "node affinity": affinity}
     return " or ".join(name for name, value in values.items() if value)
 

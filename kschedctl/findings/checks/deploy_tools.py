@@ -461,7 +461,4 @@ def _uses(obj: TopLevel, claim: TopLevel) -> bool:
 def _mounts(obj: TopLevel, claim: WorkloadKey) -> bool:
     if not isinstance(obj, (Pod, *WORKLOAD_TYPES)) or obj.namespace != claim.namespace:
         return False
-    volumes = (obj if isinstance(obj, Pod) else pod_template(obj)).spec.volumes
-    return any(
-        volume.persistent_volume_claim.claim_name == claim.name for volume in volumes if volume.persistent_volume_claim
-    )
+    return claim.name in (obj if isinstance(obj, Pod) else pod_template(obj)).spec.claim_names

@@ -224,6 +224,6 @@ def _disruption_needs(disruptions: Disruptions) -> Iterator[Need]:
     for workload in workloads:
         if not isinstance(workload, CronJob) and replica_count(workload) == 0:
             yield KIND_BY_TYPE[ScaledObject]
-        has_pvcs = any(volume.persistent_volume_claim for volume in pod_template(workload).spec.volumes)
+        has_pvcs = bool(pod_template(workload).spec.claim_names)
         if has_pvcs and workload_key(workload) in disruptions.restarted:
             yield from (KIND_BY_TYPE[kind] for kind in (PersistentVolumeClaim, PersistentVolume, StorageClass))

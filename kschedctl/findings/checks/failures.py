@@ -11,10 +11,10 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
@@ -225,7 +225,7 @@ def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
     ):
         pod = record.pod.source
         node = cluster.nodes.objects[int(cluster.pods.node[record.id])]
-        is_lost = any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
+        is_lost = is_unreachable(node)
         if pod is not None and _is_long_running(pod) and not is_lost:
             nodes_by_workload.setdefault(api_state.workload_of(pod), []).append(node)
     return {workload: nodes for workload, nodes in nodes_by_workload.items() if len(nodes) > 1}

@@ -98,11 +98,7 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
 
 def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:
     for pod in result.pending if result else ():
-        claims = [
-            volume.persistent_volume_claim.claim_name
-            for volume in pod.pod.spec.volumes
-            if volume.persistent_volume_claim
-        ]
+        claims = pod.pod.spec.claim_names
         if len(claims) > 1:
             yield f"The pod's PVCs {listed(claims)} can end up in different zones."
 

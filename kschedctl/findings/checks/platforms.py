@@ -120,8 +120,8 @@ def _host_port_paths(pod: AdmittedPod) -> Iterator[FieldPath]:
 
 
 def _storage_drivers(pod: AdmittedPod, objects: ObjectStore) -> Iterator[str]:
-    for source in filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes)):
-        if (claim := objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace)) is None:
+    for claim_name in pod.spec.claim_names:
+        if (claim := objects.find(PersistentVolumeClaim, claim_name, pod.namespace)) is None:
             continue
         if (volume := objects.find(PersistentVolume, claim.spec.volume_name)) and volume.spec.csi:
             yield volume.spec.csi.driver

@@ -103,13 +103,13 @@ def missing_claims(created: CreatedPods) -> Iterator[Finding]:
         is_created = any(record.full_name == pod.full_name for record in created.pods)
         if not (is_created and cluster.has_namespace(pod.namespace)):
             continue
-        for source in filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes)):
-            if objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace) is None:
+        for claim_name in pod.spec.claim_names:
+            if objects.find(PersistentVolumeClaim, claim_name, pod.namespace) is None:
                 yield replace(PVC_MISSING, summary="a PVC was not found").finding(
-                    f"{requested.workload.in_words} uses PVC {source.claim_name}, which does not exist",
-                    [WorkloadKey("PersistentVolumeClaim", pod.namespace, source.claim_name)],
+                    f"{requested.workload.in_words} uses PVC {claim_name}, which does not exist",
+                    [WorkloadKey("PersistentVolumeClaim", pod.namespace, claim_name)],
                     blocks=[requested.workload],
-                    next_step=f"Create PVC {source.claim_name}, or correct claimName",
+                    next_step=f"Create PVC {claim_name}, or correct claimName",
                 )
 
 

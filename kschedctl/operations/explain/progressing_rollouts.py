@@ -14,11 +14,11 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.records import SILENT_GRACE, Records
+from kschedctl.simulation.replicas import is_in_rollout
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import revision_of
-from kschedctl.workloads.revisions import outdated_pods
 
 
 def progressing_rollouts(
@@ -59,9 +59,7 @@ def _is_moving(key: WorkloadKey, records: Records) -> bool:
         return False
     pods = records.store.pods_of(workload)
     times = [pod.metadata.deletion_timestamp or pod.metadata.creation_timestamp for pod in pods]
-    has_old_pods = len(set(map(revision_of, pods))) > 1 or bool(
-        outdated_pods(workload, records.store.replica_sets_of(workload), records.store.pods_of)
-    )
+    has_old_pods = len(set(map(revision_of, pods))) > 1 or is_in_rollout(records.store, workload)
     return has_old_pods and not records.is_older(SILENT_GRACE, *times)
 
 

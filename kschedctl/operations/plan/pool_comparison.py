@@ -100,7 +100,7 @@ def _tie_of(pod: Pod, options: PoolOptions) -> _Tie | None:
     today = options.before.api_state
     if uses_local_volume(pod, pod.spec.node_name, today):
         return "local"
-    names = (source.claim_name for volume in pod.spec.volumes if (source := volume.persistent_volume_claim))
+    names = pod.spec.claim_names
     for claim in (today.find(PersistentVolumeClaim, name, pod.namespace) for name in names):
         if claim is None:
             return "not-collected"  # the cluster keeps a PVC for as long as it is in use

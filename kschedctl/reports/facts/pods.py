@@ -12,7 +12,7 @@ from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.selectors import lenient_selector, required_node_affinity
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.reports.blocked_facts import PodsInState, RevisionDifference
@@ -143,7 +143,7 @@ def _settings(spec: PodSpec) -> Iterator[tuple[str, str]]:
     """Yield what affects scheduling in a few words each."""
     yield "nodeSelector", ",".join(f"{key}={value}" for key, value in sorted((spec.node_selector or {}).items()))
     affinity = spec.affinity or Affinity()
-    required = affinity.node_affinity.required if affinity.node_affinity else None
+    required = required_node_affinity(spec)
     yield "required node affinity", format_node_selector_terms(required.node_selector_terms) if required else ""
     for name, rules in (("affinity", affinity.pod_affinity), ("anti-affinity", affinity.pod_anti_affinity)):
         terms = rules.required if rules else ()

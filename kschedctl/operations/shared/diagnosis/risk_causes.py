@@ -266,7 +266,6 @@ def _is_meant_for_only_control_plane_node(pod: Pod, store: Store) -> bool:
 
 
 def _has_local_volume(pod: Pod, store: Store) -> bool:
-    sources = filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes))
-    claims = filter(None, (store.find(PersistentVolumeClaim, source.claim_name, pod.namespace) for source in sources))
+    claims = filter(None, (store.find(PersistentVolumeClaim, name, pod.namespace) for name in pod.spec.claim_names))
     volumes = filter(None, (store.find(PersistentVolume, claim.spec.volume_name) for claim in claims))
     return any(pod.spec.node_name in named_hosts(volume) for volume in volumes)
