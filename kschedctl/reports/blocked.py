@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Annotated, Literal
 
 from msgspec import field
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.causes.base import key_of_named, named
 from kschedctl.objects.report_object import NamedObject, doc
@@ -60,3 +60,8 @@ def merged_entries(lists: Iterable[Iterable[Blocked]]) -> list[Blocked]:
     for entry in chain.from_iterable(lists):
         entries.setdefault(entry.workload, entry)
     return list(entries.values())
+
+
+def without_step(entry: Blocked) -> Blocked:
+    """Drop a cause's advice, so that the command's own comes first."""
+    return replace(entry, cause=replace(entry.cause, next_step=""))

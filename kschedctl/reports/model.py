@@ -433,6 +433,11 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         return f"{sources} ({', '.join(self.snapshot_contexts)})" if self.snapshot_contexts else sources
 
     @property
+    def blockers(self) -> list[Caveat]:
+        """The caveats that make the verdict no."""
+        return [caveat for caveat in self.caveats if caveat.blocks]
+
+    @property
     def unevaluated(self) -> list[str]:
         """The messages about pods that cannot be evaluated, because objects that they need could not be read."""
         return [caveat.message for caveat in self.caveats if caveat.is_unevaluated]
@@ -440,7 +445,7 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     @property
     def rejects_manifests(self) -> bool:
         """Whether the API server rejects the release, so that the answer is no even if a pod is invalid."""
-        return any(caveat.blocks and caveat.stage in ("apply", "create") for caveat in self.caveats)
+        return any(blocker.stage in ("apply", "create") for blocker in self.blockers)
 
     def answer(self, succeeds: bool) -> SimulatedAnswer:
         """Return the answer to a question about this cluster, which is open if it fails for such pods."""

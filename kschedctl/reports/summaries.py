@@ -88,7 +88,7 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
             NamedObject(kind=kind, namespace=namespace or None, name=name) for kind, namespace, name in finding.objects
         ],
         workloads=list(map(str, finding.blocks)),
-        source=None if finding.source_location is None else SourcePlace.of(finding.source_location),
+        source=source_place(finding.source_location),
         summary=finding.summary,
         next_step=note_step if is_note else finding.next_step or finding.check.next_step,
         settings=list(finding.settings),
@@ -125,7 +125,7 @@ def pod_summary(
         namespace=namespace,
         name=name,
         priority=priority,
-        source=None if location is None else SourcePlace.of(location),
+        source=source_place(location),
         running_on=running_on,
         workload=workload,
         equal_pods=list(equal_pods),
@@ -150,3 +150,8 @@ def workload_summary(workload: Workload, *, from_cluster: bool) -> WorkloadSumma
         from_cluster=from_cluster,
         role="" if role in (workload.name, workload_key.kind.lower()) else role,
     )
+
+
+def source_place(location: Place | None) -> SourcePlace | None:
+    """Convert an optional source location."""
+    return None if location is None else SourcePlace.of(location)

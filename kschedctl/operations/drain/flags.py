@@ -61,7 +61,7 @@ def _is_drained(trial: Drain, added_options: list[str]) -> bool:
     """Return whether a drain passes. If it bypasses the PDBs of the only node, it just has to empty that node."""
     if trial.verdict != "no":
         return True
-    has_blocker = bool(trial.blocked) or any(caveat.blocks for caveat in trial.cluster.caveats)
+    has_blocker = bool(trial.blocked) or bool(trial.cluster.blockers)
     return "disable_eviction" in added_options and not has_blocker
 
 
@@ -81,5 +81,5 @@ def _needed_options(report: Drain, result: DrainSimulation) -> list[str]:
 
 
 def _has_blocker_about_pdb(report: Drain) -> bool:
-    subjects = (subject for caveat in report.cluster.caveats if caveat.blocks for subject in caveat.objects)
+    subjects = (subject for caveat in report.cluster.blockers for subject in caveat.objects)
     return any(subject.kind == "PodDisruptionBudget" for subject in subjects)

@@ -40,7 +40,7 @@ def explain_from_record(request: PodEvaluationRequest, simulated: Explanation) -
     else:
         gap = "the input lacks the pods of other namespaces"
     cause = cause.with_remarks(Remark("PartialInput", f"no fix can be tested, because {gap}"))
-    blockers = [caveat for caveat in simulated.cluster.caveats if caveat.blocks]
+    blockers = simulated.cluster.blockers
     header = ReportHeader(simulated.scheduler, with_caveats(cluster.summary, *blockers))
     report = recorded_explanation(message, pod.spec.scheduler_name, header, simulated.pod)
     report = replace(report, cause=cause_report(cause), records=simulated.records)

@@ -253,7 +253,7 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
         from kschedctl.advice.search.proof import with_preemption_note
         from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice
 
-        blockers = [caveat for caveat in summary.caveats if caveat.blocks]
+        blockers = summary.blockers
         with fix_errors():
             advice = scenario_advice(
                 baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats

@@ -28,7 +28,7 @@ def with_right_sizing(report: Consolidation, plan: RightSizedPlan, prepared: Pre
     if plan.doubt:
         caveat = caveat_of(RIGHT_SIZE_PLACEMENT.finding(plan.doubt), prepared.cluster.allowed_caveats)
         report = replace(report, cluster=with_caveats(report.cluster, caveat))
-    is_refused = any(caveat.blocks for caveat in report.cluster.caveats)
+    is_refused = bool(report.cluster.blockers)
     fits = not (is_refused or plan.blocker or plan.both.unscheduled_pods or plan.both.failed)
     return replace(
         report,

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
-from kschedctl.reports.blocked import short_title
+from kschedctl.reports.blocked import short_title, without_step
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences, right_sizing_step
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
@@ -16,7 +16,7 @@ from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes,
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.layout.node_names import failure_phrase
 from kschedctl.reports.plan.safety import BareMinimum, exposure_text, safety_sentences
-from kschedctl.reports.plan.subject import state_in_plan, without_step
+from kschedctl.reports.plan.subject import state_in_plan
 from kschedctl.reports.plan.warnings import except_pinned_steps, safe_plan_command, scope_warnings
 from kschedctl.reports.simulate.stored import blocked_of_groups
 from kschedctl.reports.wording.follow_up import follow_up_command
@@ -65,7 +65,7 @@ def _subject(report: Consolidation) -> ScreenSubject:
         # Whoever removes nodes must know that pods are waiting for one.
         warnings=list(scope_warnings(report)),
     )
-    has_blocker = report.blocker or any(caveat.blocks for caveat in report.cluster.caveats)
+    has_blocker = report.blocker or bool(report.cluster.blockers)
     if has_blocker or report.failed or report.lacking or report.not_created:
         return _failing_with_all_nodes(subject, report)
     plan = report.safe_plan or report

@@ -201,7 +201,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def has_eviction_blocker(self) -> bool:
         """Whether a check has found that evictions fail, even if the simulation has made them."""
-        return any(caveat.blocks and caveat.stage == "evict" for caveat in self.cluster.caveats)
+        return any(blocker.stage == "evict" for blocker in self.cluster.blockers)
 
     @property
     def without_node(self) -> int:

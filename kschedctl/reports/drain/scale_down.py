@@ -207,3 +207,8 @@ def _recorded_lines(report: ScaleDownReport) -> list[str]:
 def _blocker_line(blocker: ScaleDownReason) -> str:
     pods_text = f"; see {format_names(blocker.pods, _MAX_NAMES)}" if blocker.pods else ""
     return f"- {blocker.message}{pods_text}"
+
+
+def managed_nodes(reports: Sequence[ScaleDownReport]) -> list[ScaleDownReport]:
+    """Return the reports of the nodes that their autoscaler manages."""
+    return [report for report in reports if all(blocker.code != "not-managed" for blocker in report.blockers)]

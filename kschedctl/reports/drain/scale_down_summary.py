@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.diagnostic.subject import ScreenSubject
-from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
+from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, managed_nodes, shared_message
 from kschedctl.reports.drain.scale_down_wording import is_setting, reason_text, scale_down_step
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.wording.sentences import join_names
@@ -20,7 +20,7 @@ def with_scale_down(
     subject: ScreenSubject, reports: Sequence[ScaleDownReport], *, is_possible: bool = True
 ) -> ScreenSubject:
     """Extend the result of removing nodes by hand, which `is_possible` or not, with what the autoscalers do."""
-    if not (managed := _managed(reports)):
+    if not (managed := managed_nodes(reports)):
         return subject
     outlook = scale_down_outlook(managed)
     removable = list(filter(_is_removable, managed))
@@ -56,7 +56,7 @@ def with_scale_down(
 
 def scale_down_outlook(reports: Sequence[ScaleDownReport]) -> str:
     """Say in a clause what each autoscaler does with its nodes."""
-    by_autoscaler = grouped(_managed(reports), lambda report: report.autoscaler)
+    by_autoscaler = grouped(managed_nodes(reports), lambda report: report.autoscaler)
     return ", and ".join(_verdict(own[0].autoscaler, own) for own in by_autoscaler)
 
 
@@ -130,11 +130,7 @@ def _recorded_warnings(managed: Sequence[ScaleDownReport]) -> Iterator[str]:
 
 def autoscaler_removes_nodes(reports: Sequence[ScaleDownReport]) -> bool:
     """Return whether nothing in the input keeps an autoscaler from removing one of the nodes."""
-    return any(_is_removable(report) and not report.recorded for report in _managed(reports))
-
-
-def _managed(reports: Sequence[ScaleDownReport]) -> list[ScaleDownReport]:
-    return [report for report in reports if all(blocker.code != "not-managed" for blocker in report.blockers)]
+    return any(_is_removable(report) and not report.recorded for report in managed_nodes(reports))
 
 
 def _is_removable(report: ScaleDownReport) -> bool:

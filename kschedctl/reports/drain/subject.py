@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
-from kschedctl.reports.blocked import named_workload, short_title
+from kschedctl.reports.blocked import named_workload, short_title, without_step
 from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain import sentences
@@ -34,12 +34,7 @@ def drain_answer(report: Drain) -> Answer:
     entries = sorted(drain_entries(report), key=lambda entry: (entry.stage != "evict", entry.workload not in down))
     if report.upgrade and report.upgrade.smallest_surge is not None:
         # The surge was tested, so it replaces the advice that was not. But a pod may return with any surge.
-        entries = [
-            entry
-            if entry.cause.code == "returns-to-node"
-            else replace(entry, cause=replace(entry.cause, next_step=""))
-            for entry in entries
-        ]
+        entries = [entry if entry.cause.code == "returns-to-node" else without_step(entry) for entry in entries]
     fixes = report.fixes or report.fixes_for_question
     if not (fixes and fixes[0].is_complete):
         fixes = [
@@ -58,7 +53,7 @@ def drain_answer(report: Drain) -> Answer:
 def _without_untested_advice(answer: Answer) -> Answer:
     return replace(
         answer,
-        blocked=[replace(entry, cause=replace(entry.cause, next_step="")) for entry in answer.blocked],
+        blocked=list(map(without_step, answer.blocked)),
         caveats=[replace(caveat, next_step="") if caveat.blocks else caveat for caveat in answer.caveats],
     )
 

@@ -43,7 +43,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
 
         yield members_table(report.group, is_brief=True)
     # Scores would suggest that the scheduler places the pod.
-    own_blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.follows_state)
+    own_blockers = (caveat for caveat in report.cluster.blockers if caveat.follows_state)
     is_never_scheduled = any(blocker.stage == "schedule" for blocker in own_blockers)
     if report.scored and report.nodes and not is_never_scheduled:
         yield replace(scores_table(report, registry), min_rows=2)

@@ -160,7 +160,7 @@ class ScenarioVerdict(Struct, frozen=True):
     @property
     def blockers(self) -> list[Caveat]:
         """The caveats that fail the scenario."""
-        return [caveat for caveat in self.simulation.cluster.caveats if caveat.blocks]
+        return self.simulation.cluster.blockers
 
     @property
     def passed(self) -> bool:

@@ -9,7 +9,7 @@ from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_facts import QuotedRecord
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.drain.scale_down import ScaleDownReport
+from kschedctl.reports.drain.scale_down import ScaleDownReport, managed_nodes
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer
@@ -52,7 +52,7 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
         """Whether a drain of the node would never finish."""
         drain = self.drain
         # If a check finds that replacements never run, a PDB that only delays the simulated drain stops the real one.
-        has_blocker = any(caveat.blocks for caveat in drain.cluster.caveats)
+        has_blocker = bool(drain.cluster.blockers)
         waits_in_vain = has_blocker and any(pod.waited_for for pod in drain.pods)
         return drain.verdict == "no" and (drain.blocked or drain.has_eviction_blocker or waits_in_vain)
 
@@ -64,10 +64,7 @@ class NodeExplanation(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def scale_down(self) -> ScaleDownReport | None:
         """What the node's autoscaler does with it. None if no autoscaler manages the node."""
-        for report in self.drain.scale_down:
-            if all(blocker.code != "not-managed" for blocker in report.blockers):
-                return report
-        return None
+        return next(iter(managed_nodes(self.drain.scale_down)), None)
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

@@ -77,6 +77,12 @@ class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     except_pinned: Annotated[PoolNodeLoss | None, doc("The result for all other pods. Null if none is pinned.")] = None
 
     @property
+    def lacks_spare_node(self) -> bool:
+        """Whether the pods that could move lack the capacity, and no autoscaler adds it."""
+        loss = self.of_movable_pods
+        return loss.lacks_capacity and not loss.survives_with_autoscaler
+
+    @property
     def of_movable_pods(self) -> PoolNodeLoss:
         """The result that more nodes can change."""
         return self.except_pinned or self
@@ -172,8 +178,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     @property
     def lacks_spare_node(self) -> bool:
         """Whether the pool is too full to lose a node, and no autoscaler makes up for that."""
-        loss = self.movable_loss
-        return loss is not None and loss.lacks_capacity and not loss.survives_with_autoscaler
+        return self.node_loss is not None and self.node_loss.lacks_spare_node
 
 
 def _urgency(pool: PoolOverview) -> tuple[float, ...]:

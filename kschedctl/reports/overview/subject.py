@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
 from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.findings import untested_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.layout.diagnostic import NextStep, Statement
@@ -49,8 +50,7 @@ def overview_answer(report: CapacityOverview) -> Answer:
     if report.growth and (limit := report.growth.limit) and _competes_for_room(report):
         answer = replace(answer, blocked=[_after_joint_growth(entry, limit) for entry in answer.blocked])
     if _may_grow_on_new_nodes(report):  # The cause's own advice is to add a node by hand.
-        entries = [replace(entry, cause=replace(entry.cause, next_step="")) for entry in answer.blocked]
-        answer = replace(answer, blocked=entries)
+        answer = replace(answer, blocked=list(map(without_step, answer.blocked)))
     if report.since and any(pool.workloads for pool in report.since.pools):
         return replace(answer, caveats=[caveat for caveat in answer.caveats if not caveat.blames_changes])
     return answer

@@ -100,8 +100,7 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
 def pools_without_spare_node(report: NodePlan) -> Iterator[PlannedPool]:
     """Yield the pools that end up too full to lose a node, unless an autoscaler makes up for it."""
     for pool in _ranked(report.pools):
-        loss = pool.node_loss and pool.node_loss.of_movable_pods
-        if loss and loss.lacks_capacity and not loss.survives_with_autoscaler:
+        if pool.node_loss and pool.node_loss.lacks_spare_node:
             yield pool
 
 

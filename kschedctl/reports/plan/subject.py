@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.layout.node_names import failure_phrase
@@ -47,11 +48,6 @@ def plan_answer(report: NodePlan) -> Answer:
         for entry in entries
     ]
     return replace(Answer.of(report, report.fixes_for_question), blocked=entries)
-
-
-def without_step(entry: Blocked) -> Blocked:
-    """Drop a cause's advice, so that the plan's own comes first."""
-    return replace(entry, cause=replace(entry.cause, next_step=""))
 
 
 def plan_subject(report: NodePlan) -> ScreenSubject:

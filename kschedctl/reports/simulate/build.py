@@ -27,7 +27,7 @@ from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.model import ClusterSummary, SourcePlace, StageName
+from kschedctl.reports.model import ClusterSummary, StageName
 from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.allocation import allocation_samples
 from kschedctl.reports.simulate.model import (
@@ -48,7 +48,7 @@ from kschedctl.reports.simulate.pod_groups import pod_group_reports
 from kschedctl.reports.simulate.queue_statistics import queue_report
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.summaries import pod_summary
+from kschedctl.reports.summaries import pod_summary, source_place
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.scheduler.queue.event_log import RunEvent
@@ -421,11 +421,6 @@ def _workload_placement(
         nodes=dict(sorted(pod_count_by_node.items())),
         blocked_by=blocked_by((workload_reason(tracked_pods) if has_unplaced else None) or other_reason),
     )
-
-
-def source_place(location: Place | None) -> SourcePlace | None:
-    """Convert an optional source location."""
-    return None if location is None else SourcePlace.of(location)
 
 
 def victim_report(eviction: PreemptedPod) -> EvictedVictim:

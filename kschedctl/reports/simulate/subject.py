@@ -46,7 +46,7 @@ def simulation_subject(report: Simulation, answer: Answer) -> ScreenSubject:
         *lost_pod_warnings(report),
         *_preemption_warnings(report),
     ]
-    is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
+    is_blocked = bool(report.cluster.blockers)
     if report.only_already_pending and not (is_blocked or is_about_pending_pods(report)):
         warnings.append(ONLY_ALREADY_PENDING)
     elif report.fits:

@@ -117,7 +117,7 @@ def _pod_question(
     )
     trials = Trials(question, _pod_count(request, blocked) + question.rival_count)
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
-    blockers = [caveat for caveat in report.cluster.caveats if caveat.blocks]
+    blockers = report.cluster.blockers
     # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
     before = trials.attempt([asked.simulation], ()) if blockers and trials.runs_left >= MIN_RUNS else None
     is_refused = before is not None and any(
@@ -194,7 +194,7 @@ def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) ->
     """Return the fixes with which the workload of a refused pod gets all its pods."""
     key = workload_of_pod(report.pod)
     # The trials reproduce the refusals of new pods, and look at the blockers that name this workload.
-    blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.stage != "create")
+    blockers = (caveat for caveat in report.cluster.blockers if caveat.stage != "create")
     stays_blocked = not all(str(key) in blocker.workloads for blocker in blockers)
     return fixes_for_all(request.loaded_cluster, [request], [key], (lambda _: STILL_FAILS) if stays_blocked else None)
 
