@@ -207,6 +207,11 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
         # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.
         force_setattr(self, "code", _MEMBER_BY_CODE.get(self.code, self.code))
 
+    @property
+    def reason_or_text(self) -> str:
+        """Its `reason`, or its `text` if the report is too old to have one."""
+        return self.reason or self.text
+
 
 class ChainLink(ReportObject, frozen=True, kw_only=True):
     """One workload waits for another."""

@@ -85,10 +85,10 @@ def _blocks(report: Check) -> Iterator[Block]:
 
 def _restart_rows(risks: Sequence[WorkloadRisk]) -> Iterator[tuple[str, str]]:
     """Yield one row for all workloads that are interrupted for the same reason."""
-    for same in grouped(risks, lambda risk: risk.cause.reason or risk.cause.text):
+    for same in grouped(risks, lambda risk: risk.cause.reason_or_text):
         workloads = list(dict.fromkeys(short_name(risk.workload) for risk in same))
         subject = f"each of {', '.join(workloads)}" if workloads[1:] else workloads[0]
-        reason = same[0].cause.reason or same[0].cause.text
+        reason = same[0].cause.reason_or_text
         yield "interrupted", f"as expected, {subject} is down until rescheduled after a node or zone loss: {reason}"
 
 
@@ -150,9 +150,7 @@ def _disruption_table(risks: Sequence[WorkloadRisk]) -> Table:
 def _risk_table(risks: Sequence[WorkloadRisk]) -> Table:
     def row(risk: WorkloadRisk) -> Row:
         effect = ", ".join(filter(None, (sentences.EFFECT_LABELS[risk.effect], sentences.status(risk))))
-        return Row(
-            [short_name(risk.workload), effect, sentences.risk_text(risk), risk.cause.reason or risk.cause.text]
-        )
+        return Row([short_name(risk.workload), effect, sentences.risk_text(risk), risk.cause.reason_or_text])
 
     columns = [Column("workload", CellKind.NAME), Column("effect"), Column("when"), Column("cause")]
     return Table(columns, LazyRows(risks, row), row_noun="risk")

@@ -110,7 +110,7 @@ def down_by_design_sentence(report: Check) -> str:
     if not (down := worst_by_workload(report.down_by_design)):
         return ""
     first = down[0]
-    return as_sentence(f"{risk_state(first)}: {first.cause.reason or first.cause.text}")
+    return as_sentence(f"{risk_state(first)}: {first.cause.reason_or_text}")
 
 
 def scale_up_sentence(report: Check) -> str:

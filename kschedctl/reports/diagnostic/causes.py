@@ -70,7 +70,7 @@ class StatedCause(Struct, frozen=True):
 def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     """Return all causes of a no, the worst first. Kinds take turns, so that many of one cannot hide another."""
     blockers = {caveat.reason or caveat.message: caveat for caveat in answer.caveats if caveat.blocks}
-    stated_reasons = {_reason(cause) for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
+    stated_reasons = {cause.reason_or_text for entry in answer.blocked for cause in (entry.cause, _root_cause(entry))}
     other_blockers = [blocker for reason, blocker in blockers.items() if reason not in stated_reasons]
     entries = list(answer.blocked)
     early = list[StatedCause]()
@@ -80,7 +80,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     for blocker in taking_turns(other_blockers, lambda blocker: blocker.code):
         statement = finding_statement(blocker)
         effects = [
-            entry for entry in entries if _reason(entry.cause) not in blockers and _follows_from(entry, blocker)
+            entry for entry in entries if entry.cause.reason_or_text not in blockers and _follows_from(entry, blocker)
         ]
         entries = [entry for entry in entries if entry not in effects]
         cause = StatedCause(
@@ -109,10 +109,6 @@ def _follows_from(entry: Blocked, blocker: Caveat) -> bool:
     )
 
 
-def _reason(cause: BlockedCause) -> str:
-    return cause.reason or cause.text
-
-
 def _root_cause(entry: Blocked) -> BlockedCause:
     """Return the cause at the end of a workload's chain, which is its own if it waits for no other."""
     if (root := entry.root) is None:
@@ -127,7 +123,7 @@ def _root_cause(entry: Blocked) -> BlockedCause:
 def cause_key(entry: Blocked) -> Hashable:
     """Return what is equal for the workloads that share one statement."""
     cause = _root_cause(entry)
-    return cause.type, cause.key or _reason(cause), entry.during
+    return cause.type, cause.key or cause.reason_or_text, entry.during
 
 
 def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
@@ -136,7 +132,7 @@ def _with_equal_causes(entries: Sequence[Blocked]) -> list[list[Blocked]]:
     def statement_key(group: Sequence[Blocked]) -> Hashable:
         cause = _root_cause(group[0])
         nodes = [setting.object for setting in cause.settings if setting.object and setting.object.kind == "Node"]
-        return (_reason(cause), nodes[0], group[0].during) if nodes else cause_key(group[0])
+        return (cause.reason_or_text, nodes[0], group[0].during) if nodes else cause_key(group[0])
 
     merged = grouped(grouped(entries, cause_key), statement_key)
     return [[entry for group in groups for entry in group] for groups in merged]
@@ -150,9 +146,9 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
     if first.root is not None:
         text, evidence = _through_chain(first, first.root, subject)
     else:
-        text = _reason(cause) if cause.names_workload else f"{subject.state(first)}: {_reason(cause)}"
+        text = cause.reason_or_text if cause.names_workload else f"{subject.state(first)}: {cause.reason_or_text}"
         evidence = cause.evidence
-    blocker = blockers.get(_reason(cause))
+    blocker = blockers.get(cause.reason_or_text)
     finding = finding_statement(blocker) if blocker else None
     step = advised_step(cause)
     statement = Statement(
@@ -182,9 +178,9 @@ def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> t
     links = [as_sentence(link.text) for link in root.links]
     evidence = [*links, *cause.evidence, *_need_for_node(entry, root)]
     if cause.names_workload or root.workload == entry.workload:
-        return f"{subject.state(entry)}: {_reason(cause)}", evidence
+        return f"{subject.state(entry)}: {cause.reason_or_text}", evidence
     root_state = f"{short_name(root.workload)}, which {_ROOT_STATES.get(root.stage or '', 'is not running')}"
-    return f"{subject.state(entry)}: it waits for {root_state} because {_reason(cause)}", evidence
+    return f"{subject.state(entry)}: it waits for {root_state} because {cause.reason_or_text}", evidence
 
 
 def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:

@@ -10,7 +10,7 @@ from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
-from kschedctl.reports.layout.document import EVENT_LABEL, RECORDED_LABEL
+from kschedctl.reports.layout.document import EVENT_LABEL, RECORDED_LABEL, labeled_lines
 from kschedctl.reports.wording.sentences import join_names, pod_notes
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -27,7 +27,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     note_rows += _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
         note_rows.append(("tie", tie_text))
-    note_rows += [("" if i else "request", text) for i, text in enumerate(report.requests)]
+    note_rows += labeled_lines("request", report.requests)
     is_obsolete = report.cause is not None and report.cause.code == "OldRevision"  # its needs no longer matter
     if show_all or not (report.predecessors or is_obsolete):
         note_rows += _obstacle_rows(report, show_all=show_all)
@@ -38,7 +38,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     if report.advice not in (None, *next_steps) and (show_all or not has_traced_cause):
         note_rows.append(("hint", report.advice or ""))
     note_rows += _preemption_rows(report, show_all=show_all)
-    note_rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
+    note_rows += labeled_lines("note", report.surprises)
     note_rows += record_rows(report.records)
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
         note_rows.append(("queue", report.queue.text))
@@ -55,7 +55,7 @@ def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[s
         yield "preemption", sentences.preemption_text(preemption)
         remarks = [*sentences.preemption_remarks(preemption), *sentences.victim_order_notes(report)]
         yield from (("", text) for text in remarks)
-        yield from (("" if i else "effect", text) for i, text in enumerate(sentences.preemption_effects(preemption)))
+        yield from labeled_lines("effect", sentences.preemption_effects(preemption))
 
 
 def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str, str]]:
@@ -108,7 +108,7 @@ def _obstacle_rows(report: Explanation, *, show_all: bool) -> list[tuple[str, st
             note_rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
         note_rows += blocked_by_rows(report)
     note_rows += device_consumer_rows(report.device_holders, [node.name for node in report.nodes])
-    return note_rows + [("" if i else "capacity", text) for i, text in enumerate(shortage_texts(report.room))]
+    return note_rows + labeled_lines("capacity", shortage_texts(report.room))
 
 
 def _needs_an_empty_pool(report: Explanation) -> bool:

@@ -17,6 +17,7 @@ from kschedctl.reports.layout.document import (
     Block,
     FactList,
     FilterTable,
+    labeled_lines,
 )
 from kschedctl.reports.layout.output_media import (
     OutputMedium,
@@ -54,7 +55,7 @@ def screen_blocks(report: Explanation, registry: Registry) -> Iterator[Block]:
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
     if report.verdict != "no" and report.running is None:  # these notes concern the imagined pod
-        yield FactList.from_pairs(("" if index else "note", text) for index, text in enumerate(report.surprises))
+        yield FactList.from_pairs(labeled_lines("note", report.surprises))
 
 
 def eviction_tables(report: Explanation, *, is_screen: bool) -> Iterator[Table]:

@@ -15,6 +15,7 @@ from kschedctl.reports.explain.model import RecordReport, ShortfallReport
 from kschedctl.reports.explain.pod_states import present_state
 from kschedctl.reports.layout.document import (
     RECORDED_LABEL,
+    labeled_lines,
 )
 from kschedctl.reports.model import Blocked, WorkloadProgress
 
@@ -54,7 +55,7 @@ def shortfall_report(shortfall: Shortfall, count: int, ready: int, desired: int 
 
 def record_rows(records: Sequence[RecordReport]) -> list[tuple[str, str]]:
     """Return the labeled lines that quote records."""
-    return [("" if index else RECORDED_LABEL, _record_text(record)) for index, record in enumerate(records)]
+    return labeled_lines(RECORDED_LABEL, map(_record_text, records))
 
 
 def _record_text(record: RecordReport) -> str:

@@ -36,15 +36,11 @@ _MAX_ROW_LENGTH: Final = 1_500
 def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
-        if report.passed and all(map(_has_nothing_to_show, report.scenarios)):
+        if report.passed and all(map(sentences.has_nothing_to_show, report.scenarios)):
             yield ReportDocument(Headline(Tone.YES, _one_line(report, context)))
         else:
             layout = replace(frame(report, context), blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)
             yield with_gate_diagnostic(layout, report, context, in_repository=True)
-
-
-def _has_nothing_to_show(scenario: ScenarioResult) -> bool:
-    return scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats)
 
 
 def _one_line(report: Gate, context: DocumentContext) -> str:

@@ -13,9 +13,7 @@ from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBu
 _MAX_OTHER_RESOURCES: Final = 3
 
 
-def workload_table(
-    workloads: Sequence[ChangedWorkload], limits: RowLimits = UNLIMITED, *, with_action: bool = True
-) -> Table:
+def workload_table(workloads: Sequence[ChangedWorkload], limits: RowLimits = UNLIMITED) -> Table:
     """List each workload's pods and total requests, before and after."""
     requests = [[side.requests if side else {} for side in (change.before, change.after)] for change in workloads]
     resources = _resources(requests)
@@ -23,10 +21,10 @@ def workload_table(
     for change, (before, after) in zip(workloads, requests, strict=True):
         pod_counts = _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after)))
         amounts = [_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources]
-        rows.append(Row([change.workload, *[_action(change)] * with_action, pod_counts, *amounts]))
+        rows.append(Row([change.workload, _action(change), pod_counts, *amounts]))
     columns = [
         Column("workload", CellKind.NAME_CUT),
-        *[Column("change")] * with_action,
+        Column("change"),
         Column("pods", CellKind.NUMBER),
     ]
     return Table([*columns, *_columns(resources, " requests")], rows, "workload", limits)

@@ -56,12 +56,17 @@ def failure_texts(scenario: ScenarioResult) -> list[str]:
     return list(dict.fromkeys(filter(None, texts)))
 
 
+def has_nothing_to_show(scenario: ScenarioResult) -> bool:
+    """Return whether a change has no effect and leaves no doubt."""
+    return scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats)
+
+
 def _release_verdict(scenario: ScenarioResult) -> str:
     if scenario.error is not None:
         return "The release could not be checked"
     if not scenario.passed:
         return "The release fails"
-    if scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats):
+    if has_nothing_to_show(scenario):
         return NO_EFFECT
     return "This change adds no failure" if scenario.excused else "The release fits"
 

@@ -189,6 +189,11 @@ class FactList(Struct, frozen=True):
         return cls(facts, title, is_separate)
 
 
+def labeled_lines(label: str, lines: Iterable[str]) -> list[tuple[str, str]]:
+    """Return the pairs from which `FactList.from_pairs` builds one fact with several lines."""
+    return [("" if index else label, line) for index, line in enumerate(lines)]
+
+
 class TextLines(Struct, frozen=True):
     """Unlabeled lines.
 

@@ -30,7 +30,7 @@ from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.sentences import preemption_warnings
 from kschedctl.reports.simulate.stored import blocked_of_groups
 from kschedctl.reports.wording.follow_up import follow_up_command
-from kschedctl.reports.wording.lower_bound import optimal_plan_sentence, room_for_saving_sentence
+from kschedctl.reports.wording.lower_bound import lower_bound_text, optimal_plan_sentence, room_for_saving_sentence
 from kschedctl.reports.wording.next_steps import failure_step
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
@@ -137,11 +137,7 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
     if not report.nodes:
         return
     if report.tight_cost is not None:
-        tight = (
-            f"{format_price(report.tight_cost)} per hour"
-            if report.priced
-            else plural(round(report.tight_cost), "node")
-        )
+        tight = lower_bound_text(report.tight_cost, has_prices=report.priced)
         alternative = f"a plan for {tight}" if report.tight_cost else "today's nodes alone"
         yield f"This held in every simulated run; {alternative} did not."
         return

@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.autoscaling.results import pool_title
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.reports.layout.document import labeled_lines
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
 from kschedctl.reports.wording.prices import format_price
 
@@ -52,22 +53,25 @@ def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
 
 def scale_up_clause(report: ScaleUpReport) -> str:
     """Say in a few words how many nodes are added, and whether that is enough."""
-    autoscaler_names = {group.autoscaler for group in report.new_nodes}
-    autoscaler_names = autoscaler_names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
-    autoscaler_name = min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling"
-    nodes_text = "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
-    if not report.count and report.verdict == "unknown":
-        return f"unknown whether {autoscaler_name} adds a node"
-    if not report.count and any(reason.unusable_node for group in report.no_node for reason in group.reasons):
-        return f"{autoscaler_name} adds nodes that do not help"
     if not report.count:
-        return f"{autoscaler_name} adds no node"
+        return _no_node_clause(report)
     if not report.counted and report.verdict == "fits-with-new-nodes":
-        return f"fits after {autoscaler_name} adds {nodes_text}"
-    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {nodes_text}"
+        return f"fits after {adds_nodes(report, is_condition=True)}"
+    clause = adds_nodes(report)
     if report.verdict == "unknown":
-        return f"{adds_text}, and possibly more"
-    return adds_text if report.counted else f"{adds_text}, which is not enough"
+        return f"{clause}, and possibly more"
+    return clause if report.counted else f"{clause}, which is not enough"
+
+
+def _no_node_clause(report: ScaleUpReport) -> str:
+    reasons = [reason for group in report.no_node for reason in group.reasons]
+    autoscalers = {reason.autoscaler for reason in reasons}
+    autoscaler = min(autoscalers) if len(autoscalers) == 1 else "autoscaling"
+    if report.verdict == "unknown":
+        return f"unknown whether {autoscaler} adds a node"
+    if any(reason.unusable_node for reason in reasons):
+        return f"{autoscaler} adds nodes that do not help"
+    return f"{autoscaler} adds no node"
 
 
 def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterator[tuple[str, str]]:
@@ -81,12 +85,12 @@ def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterat
         node_lines.append("This assumes that the cloud has the quota and capacity to launch them")
     if report.count_range:
         node_lines.append("The count depends on random choices, and on how long new nodes take to boot")
-    yield from _label_first_line("new nodes", [*node_lines, *(note[:1].upper() + note[1:] for note in report.notes)])
+    yield from labeled_lines("new nodes", [*node_lines, *(note[:1].upper() + note[1:] for note in report.notes)])
     for group in report.no_node[:_MAX_LINES]:
         is_uncertain = any(reason.code == "unknown" for reason in group.reasons)
         pod_lines = [f"{plural(len(group.pods), 'pod')} of {format_names(group.workloads, 3)}"] if name_pods else []
         label = "uncertain" if is_uncertain else "no scale-up"
-        yield from _label_first_line(label, [*pod_lines, *_truncate_lines(list(_reason_lines(group)))])
+        yield from labeled_lines(label, [*pod_lines, *_truncate_lines(list(_reason_lines(group)))])
     if omitted_pods := sum(len(group.pods) for group in report.no_node[_MAX_LINES:]):
         yield "no scale-up", f"{plural(omitted_pods, 'more pod')}; see -o json"
 
@@ -116,7 +120,3 @@ def _reason_lines(group: NoNodeGroup) -> Iterator[str]:
 def _truncate_lines(lines: list[str]) -> list[str]:
     omitted_count = len(lines) - _MAX_LINES
     return [*lines[:_MAX_LINES], f"and {omitted_count} more; see -o json"] if omitted_count > 1 else lines
-
-
-def _label_first_line(label: str, lines: Sequence[str]) -> Iterator[tuple[str, str]]:
-    return (("" if index else label, line) for index, line in enumerate(lines))

@@ -29,8 +29,7 @@ def build_charts(report: Simulation) -> list[Chart]:
         charts += queue_length_charts(report.queue)
     elif report.timeline is not None:
         charts += timeline_charts(report.timeline, report.seconds)
-    allocatable = {load.resource: load.after.allocatable for load in report.load if load.after is not None}
-    charts += allocation_charts(report.allocation, allocatable)
+    charts += allocation_charts(report.allocation, total_allocatable(report))
     placements = ((pod.node, f"{pod.namespace}/{pod.name}") for pod in report.pods if pod.node is not None)
     pods_by_node = group_pairs(placements)
     node_groups = [("receives pods", {node: f"receives {', '.join(pods)}" for node, pods in pods_by_node.items()})]
@@ -55,3 +54,8 @@ def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
         ],
         [Tone.YES, Tone.NO, Tone.NO, Tone.MIXED],
     )
+
+
+def total_allocatable(report: Simulation) -> dict[str, int]:
+    """Return the total allocatable by resource."""
+    return {load.resource: load.after.allocatable for load in report.load if load.after is not None}

@@ -24,7 +24,7 @@ from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
-from kschedctl.reports.simulate.charts import build_charts
+from kschedctl.reports.simulate.charts import build_charts, total_allocatable
 from kschedctl.reports.simulate.failures import pending_reasons
 from kschedctl.reports.simulate.key_figures import simulate_key_figures
 from kschedctl.reports.simulate.model import (
@@ -122,14 +122,9 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
     yield from utilization_blocks(report)
-    allocation = allocation_table(report.allocation, _total_allocatable(report))
+    allocation = allocation_table(report.allocation, total_allocatable(report))
     if allocation is not None:
         yield MediaSpecificBlock(_WIDE_MEDIA, lambda: allocation)
-
-
-def _total_allocatable(report: Simulation) -> dict[str, int]:
-    """Return the total allocatable by resource."""
-    return {load.resource: load.after.allocatable for load in report.load if load.after is not None}
 
 
 def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
@@ -140,9 +135,8 @@ def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
 
 def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]) -> Table:
     """Tabulate pods by workload. Those with unscheduled pods come first, as rows may be cut."""
-    titled_workloads = [*_titled_workloads(workloads, pending_groups)]
-    if len(titled_workloads) > 1:
-        titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
+    titled_workloads = list(_titled_workloads(workloads, pending_groups))
+    titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [

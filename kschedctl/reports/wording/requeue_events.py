@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
+from kschedctl.objects.phrases import join_with_or
 from kschedctl.scheduler.framework.cluster_event import Action, Interest, Resource
 from kschedctl.scheduler.framework.plugin import AnyPlugin
 from kschedctl.scheduler.framework.versions import SUPPORTED
@@ -98,8 +99,7 @@ def retry_clause(events: Sequence[str]) -> str:
         return "retried after a backoff of at most 10 s"
     if len(events) > _MAX_EVENTS + 1:
         return f"retried when {', '.join(events[:_MAX_EVENTS])}, or on {len(events) - _MAX_EVENTS} other events"
-    events_text = events[0] if len(events) == 1 else f"{', '.join(events[:-1])} or {events[-1]}"
-    return f"retried when {events_text}"
+    return f"retried when {join_with_or(events)}"
 
 
 def requeue_cause_text(event: str) -> str:

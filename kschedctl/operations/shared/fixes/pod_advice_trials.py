@@ -38,7 +38,7 @@ def with_tested_advice(
     workloads = [] if requests else [entry.workload for entry in entries]
     workloads += (link.waits_for for entry in entries if entry.root for link in entry.root.links)
     with candidate_errors():
-        asked = AskedPods(cluster, requests, [key_of_named(obj) for obj in workloads])
+        asked = AskedPods(cluster, requests, list(map(key_of_named, workloads)))
         if asked.is_too_large:
             return report
         unchanged = _answer_with(asked, ())

@@ -14,7 +14,7 @@ from kschedctl.causes.steps.suspect import SuspectField, Tokens, field_label
 from kschedctl.findings.checks.earlier_state import CHANGED, FAILED_TOO, UNEXPLAINED
 from kschedctl.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import split_pointer
+from kschedctl.objects.json_patch import pointer_tokens, split_pointer
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
@@ -112,7 +112,7 @@ def _narrowed(field: SuspectField, settings: Sequence[Setting]) -> SuspectField:
 
 
 def _tokens(path: str) -> Tokens:
-    return tuple(int(token) if token.isdecimal() else token for token in split_pointer(path.removesuffix("/-")))
+    return pointer_tokens(path.removesuffix("/-"))
 
 
 def _setting(field: SuspectField, release: ManifestSet) -> Setting:
