@@ -41,7 +41,7 @@ from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, L
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 _KEEP_PENDING_PODS: Final = ("StatefulSet", "ReplicaSet", "ReplicationController")
 """The controllers that may not replace a pending pod when their template changes."""

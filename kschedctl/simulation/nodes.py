@@ -14,8 +14,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import Condition, ObjectMeta
-from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node import is_unreachable as is_unreachable
+from kschedctl.objects.node import Node, Taint, is_unreachable
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import CsiNode

@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.workloads.workload import uses_on_delete_strategy as uses_on_delete_strategy
 
 
 class DaemonUpdateLimits(NamedTuple):

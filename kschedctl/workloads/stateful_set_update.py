@@ -8,8 +8,7 @@ from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set
-from kschedctl.workloads.workload import Expansion
-from kschedctl.workloads.workload import uses_on_delete_strategy as uses_on_delete_strategy
+from kschedctl.workloads.workload import Expansion, uses_on_delete_strategy
 
 
 def keeps_pending_pods(stateful_set: StatefulSet) -> bool:

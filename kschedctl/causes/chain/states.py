@@ -20,14 +20,13 @@ from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.api_state import TERMINATION_GRACE
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod

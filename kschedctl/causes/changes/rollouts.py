@@ -45,7 +45,8 @@ from kschedctl.workloads.job import expand_cron_job
 from kschedctl.workloads.replica_sets import expand_deployment, is_same_template
 from kschedctl.workloads.revisions import superseding_cron_job, superseding_deployment
 from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.stateful_set_update import is_deleted_by_update, uses_on_delete_strategy
+from kschedctl.workloads.stateful_set_update import is_deleted_by_update
+from kschedctl.workloads.workload import uses_on_delete_strategy
 
 _MAX_SINGLE_TRIALS: Final = 3
 _ANTI_AFFINITIES: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)

@@ -13,7 +13,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
 from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
@@ -21,7 +21,6 @@ from kschedctl.simulation.attachments import host_data_volume
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import EffectsModel
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import workload_key
@@ -40,7 +39,8 @@ DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",
     Stage.EVICT,
     Weight.BLOCKER,
-    "kubectl drain refuses a pod without a flag. A note if the flag is on; uncertain if a DaemonSet is not found.",
+    "kubectl drain refuses a pod without a flag. A note if the drain relies on a flag other than --force; "
+    "uncertain if a DaemonSet is not found.",
     "the drain would stop at {}",
     "Add that flag to kubectl drain",
 )

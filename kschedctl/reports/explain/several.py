@@ -329,7 +329,7 @@ def _workload_tables(reports: Sequence[Explanation], *, with_causes: bool = Fals
     table.add(Column("short of", CellKind.NUMBER), lambda status: lacking[status])
     if with_causes:
         causes = group_pairs(
-            (status.workload, as_sentence(entry.cause.reason or entry.cause.text))
+            (status.workload, as_sentence(entry.cause.reason_or_text))
             for report in reports
             for status in _statuses(report)
             for entry in report.blocked_workloads[:1]

@@ -16,7 +16,7 @@ from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST, spread_step
 from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.findings.checks.volumes import multi_attach
 from kschedctl.findings.subjects import SettledCluster
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
@@ -33,7 +33,6 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
-from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
