@@ -39,7 +39,7 @@ DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",
     Stage.EVICT,
     Weight.BLOCKER,
-    "kubectl drain refuses a pod without a flag. A note if the drain relies on a flag other than --force; "
+    "kubectl drain refuses a pod without a flag. A note if the drain relies on --delete-emptydir-data; "
     "uncertain if a DaemonSet is not found.",
     "the drain would stop at {}",
     "Add that flag to kubectl drain",

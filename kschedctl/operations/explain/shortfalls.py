@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort, candidate_errors, fix_errors
-from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.base import BlockedWorkload, key_of_named, named
 from kschedctl.causes.refusals import recorded_shortages, with_recorded_rule
 from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
 from kschedctl.causes.steps.context import as_unbound_pod
@@ -122,7 +122,7 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     )
     lacking = (report.shortfall for report in reports if report.shortfall)
     owners = (shortfall.workload for shortfall in lacking if shortfall.blocked_by.code not in CONSEQUENCES)
-    keys = frozenset(WorkloadKey(owner.kind, owner.namespace or "", owner.name) for owner in owners)
+    keys = frozenset(key_of_named(owner) for owner in owners)
     failure = FixOutcome(is_blocked=True, remaining=keys.difference(refused))
     return [
         fix_report(fix if is_simulated and _holds_for_each_pod(fix, stuck) else limited_by(fix, failure))
@@ -139,7 +139,7 @@ def _refused_workloads(reports: Sequence[Explanation]) -> tuple[list[WorkloadKey
         and (shortfall.blocked_by.code not in CONSEQUENCES or shortfall.blocked_by.stage == "start")
     ]
     refused = [cause.workload for cause in causes if cause.blocked_by.stage == "create"]
-    keys = dict.fromkeys(WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in refused)
+    keys = dict.fromkeys(key_of_named(workload) for workload in refused)
     return list(keys), len(refused) == len(causes) and all(report.shortfall for report in reports)
 
 
@@ -243,7 +243,7 @@ class StuckWorkloads:
                 yield report
                 continue
             owner = report.shortfall.workload
-            workload = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
+            workload = key_of_named(owner)
             yield replace(report, fixes=start_fixes.of(workload, report.shortfall.blocked_by.reason))
 
     def _with_blocked(self, reports: Sequence[Explanation]) -> list[Explanation]:
@@ -267,7 +267,7 @@ class StuckWorkloads:
         """Return the workload of one of the reports, with its cause."""
         from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
 
-        key = WorkloadKey(shortfall.workload.kind, shortfall.workload.namespace or "", shortfall.workload.name)
+        key = key_of_named(shortfall.workload)
         pod = self._blocked_pod(key, is_missing=shortfall.blocked_by.stage == "create")
         reason = shortfall.blocked_by.reason
         if shortfall.quota_increases and not shortfall.too_large:  # they include the pods of other workloads

@@ -19,6 +19,7 @@ from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Blocked, BlockedCause
 from kschedctl.reports.wording.sentences import join_names
+from kschedctl.whatif.risks.effects import RISK_ORDERS
 
 
 def risks_by_cause(report: Check) -> list[list[WorkloadRisk]]:
@@ -57,7 +58,9 @@ def _subject(report: Check) -> ScreenSubject:
         warnings.append(scale_ups)
     if report.fewer_orders and not report.failing:
         events = join_with_or([kind.replace("-", " ") for kind in report.fewer_orders])
-        warnings.append(f"At this size, not every {events} is tried in several orders of events (add --orders 7).")
+        warnings.append(
+            f"At this size, not every {events} is tried in several orders of events (add --orders {RISK_ORDERS})."
+        )
     by_design = "" if report.main_risks else sentences.down_by_design_sentence(report)
     return ScreenSubject(
         evidence=[by_design] if by_design else [],

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from kschedctl.objects.choices import OptionChoice
 
 Likelihood = Literal["certain", "likely", "possible"]
+RISK_ORDERS: Final = 7
+"""In how many orders of events a tight trial runs by default."""
 
 
 class DisruptionKind(OptionChoice):

@@ -37,7 +37,7 @@ from kschedctl.whatif.risks.disruption import (
     refused_restarts,
     rollout_requests,
 )
-from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
+from kschedctl.whatif.risks.effects import RISK_ORDERS, DisruptionKind, Likelihood, RiskEffect
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUp, TrialScaleUps
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 from kschedctl.whatif.shortfalls import desired_count
@@ -50,7 +50,6 @@ from kschedctl.workloads.workload import is_scaled_to_zero, user_facing_key, wor
 T = TypeVar("T")
 _Item = TypeVar("_Item")
 
-_ORDERS: Final = 7
 _ORDERS_WITH_NEW_NODES: Final = 3
 """An autoscaler makes up for unlucky placements, so further orders mostly change the number of its nodes."""
 _MAX_REPEATED_PODS: Final = 200
@@ -404,7 +403,7 @@ class RiskSearch(Generic[T]):
             is_small = self._orders or len(result.tasks) <= _MAX_REPEATED_PODS
             if not (can_repeat and is_small and may_differ_in_other_orders(result, earlier_reads)):
                 return runs[0]
-        for seed in range(1, self._orders or _ORDERS):
+        for seed in range(1, self._orders or RISK_ORDERS):
             self._spare_cycles -= len(result.tasks)
             runs.append(self._trial(disruption, seed))
             if not self._orders and len(runs) == _ORDERS_WITH_NEW_NODES and self._is_absorbed(disruption, runs):
