@@ -7,7 +7,6 @@ import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
-from textwrap import indent
 from types import MappingProxyType
 from typing import Final
 
@@ -215,8 +214,6 @@ def _render_fact(fact: Fact) -> str:
     lines += [f"{'  ' * (depth + 1)}- {escape_markdown(text)}" for depth, text in shown_nested_lines]
     if omitted_count := len(fact.nested_lines) - len(shown_nested_lines):
         lines.append(f"  - {plural(omitted_count, 'more line')}")
-    if fact.table:
-        lines += ["", indent(_table(fact.table), "  "), ""]
     return "\n".join(lines)
 
 

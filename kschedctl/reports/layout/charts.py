@@ -97,12 +97,10 @@ class Bar(Struct, frozen=True):
 
 
 class BarChart(Struct, frozen=True):
-    """A bar chart with an optional reference `reference_line`."""
+    """A bar chart."""
 
     title: str
     bars: Sequence[Bar]
-    reference_line: float | None = None
-    reference_label: str = ""
 
 
 class TreeBranch(Struct, frozen=True):
@@ -179,7 +177,6 @@ class CurveChart(Struct, frozen=True):
         x_label: The x-axis label, such as `seconds`.
         x_max: The x-axis maximum.
         curves: The series.
-        y_max: The y-axis maximum. None uses the largest value.
         percent: Whether the values are fractions to show as percentages.
         resource: The resource that the values measure, in scheduler units. Empty for plain numbers.
     """
@@ -188,7 +185,6 @@ class CurveChart(Struct, frozen=True):
     x_label: str
     x_max: float
     curves: Sequence[Curve]
-    y_max: float | None = None
     percent: bool = False
     resource: str = ""
 

@@ -152,20 +152,13 @@ class FilterTable(ReasonsTable, frozen=True):
 class Fact(Struct, frozen=True):
     """A short label with one line per text.
 
-    `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown. A `table`
-    follows them.
+    `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown.
     """
 
     label: str
     texts: Sequence[str]
     nested_lines: Sequence[tuple[int, str]] = ()
     limits: RowLimits = UNLIMITED
-    table: Table | None = None
-
-    @property
-    def has_details(self) -> bool:
-        """Whether anything follows its texts, so that it is one entry that must not be split."""
-        return bool(self.nested_lines or self.table)
 
 
 class FactList(Struct, frozen=True):

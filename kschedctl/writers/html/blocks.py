@@ -90,10 +90,6 @@ def _fact_lines(fact: Fact) -> Iterator[Markup]:
     yield from (element("div", line) for line in fact.texts)
     if fact.nested_lines:
         yield _render_nested_list(fact.nested_lines)
-    if fact.table:
-        # Open tables would push the next step off the first screen.
-        title = f"{sentence_case(fact.table.columns[0].title)} ({len(fact.table.rows)})"
-        yield element("details", element("summary", title), _render_table(fact.table))
 
 
 def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:

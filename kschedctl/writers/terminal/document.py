@@ -316,13 +316,12 @@ def _fact_rows(facts: Sequence[Fact], medium: OutputMedium) -> Iterator[tuple[st
     for label, group in groupby(facts, key=lambda fact: fact.label):
         title = f"{safe_text(sentence_case(label))}:" if label else ""
         same_label = list(group)
-        has_details = any(fact.has_details for fact in same_label)
+        has_details = any(fact.nested_lines for fact in same_label)
         for entry in ([fact] for fact in same_label) if has_details else [same_label]:
             texts = [safe_text(text) for fact in entry for text in _fact_lines(fact, medium)]
             # A hanging indent shows where each of several lines starts.
             hanging = _INDENT if len(texts) > 1 else 0
             yield from (("" if i else title, WrappedText(text, hanging=hanging)) for i, text in enumerate(texts))
-            yield from (("", fact.table) for fact in entry if fact.table)
 
 
 def _fact_lines(fact: Fact, medium: OutputMedium) -> Iterator[str]:

@@ -113,7 +113,7 @@ def everything(text):
                 [NodePartition(text, {text: text})],
             ),
             UtilizationStrips(text, [UtilizationStrip(text, [1, 0.5], [0.2], text)]),
-            BarChart(text, [Bar(text, 3, text, Tone.YES), Bar(text, -2)], 1, text),
+            BarChart(text, [Bar(text, 3, text, Tone.YES), Bar(text, -2)]),
             TreeChart(text, [TreeBranch(text, text, Tone.NO, [TreeBranch(text)])]),
             PanelChart(text, [Panel(text, text, Tone.NO, [(text, [text])], chosen=True)]),
             TimelineChart(text, 1, [(text, Tone.NO)], [TimeLane(text, [TimeSpan(0, 1, 0)], [(0, text)])], text),

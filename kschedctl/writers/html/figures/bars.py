@@ -58,7 +58,7 @@ def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
 
 def bars(chart: BarChart) -> Markup:
     """Render bars that extend right from zero, or left if negative."""
-    axis_values = [0.0, chart.reference_line or 0.0, *(bar.value for bar in chart.bars)]
+    axis_values = [0.0, *(bar.value for bar in chart.bars)]
     minimum = min(axis_values)
     maximum = max(axis_values)
     value_range = (maximum - minimum) or 1.0
@@ -66,25 +66,18 @@ def bars(chart: BarChart) -> Markup:
     def to_x(value: float) -> float:
         return 1000 * (value - minimum) / value_range
 
-    reference_lines = [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
     row_elements: list[str] = []
     for bar in chart.bars:
         start, end = sorted((to_x(0), to_x(bar.value)))
         color = _COLOR_BY_TONE[bar.tone] if bar.tone is not Tone.PLAIN else _NEUTRAL_COLORS[0]
         bar_rect = element("rect", class_=f"k{color}", x=f"{start:.1f}", width=f"{end - start:.1f}", height=10)
         value_text = f"{bar.value:+g}" if minimum < 0 else f"{bar.value:g}"
-        bar_svg = stretched_svg(bar_rect, *reference_lines, width=1000, height=10, label=f"{bar.label}: {value_text}")
+        bar_svg = stretched_svg(bar_rect, width=1000, height=10, label=f"{bar.label}: {value_text}")
         remark = [element("span", f" {bar.told}", class_="dim")] if bar.told else []
         row_elements += [element("span", bar.label), bar_svg, element("span", value_text, *remark)]
     row_elements += [element("span"), x_axis(ticks(minimum, maximum))]
-    legend = [element("p", element("span", class_="swatch line"), chart.reference_label, class_="legend")]
     return element(
         "figure",
         element("figcaption", chart.title),
         element("div", *row_elements, class_="stack told-bars"),
-        *(legend if chart.reference_line is not None else []),
     )
-
-
-def _threshold_line(x: float) -> Markup:
-    return element("rect", class_="mark-line", x=f"{min(x, 997):.1f}", width=3, height=10)

@@ -19,7 +19,7 @@ _COLORS: Final = (5, 2, 6, 4, 9, 0)
 
 def curves(chart: CurveChart) -> Markup:
     """Render the series on shared axes."""
-    y_max = chart.y_max or max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
+    y_max = max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
     colored_curves = list(zip(chart.curves, cycle(_COLORS)))
     curve_paths = [
         element("path", class_=f"curve k{color}", d=_svg_path_data(curve, chart.x_max or 1, y_max))
