@@ -44,10 +44,10 @@ async def serve():
         await server.finished()
 
 if role == "doomed":
-    from kschedctl.operations import sweep_trials
-    run, lives = sweep_trials._run_scenario, iter(range(3))
+    from kschedctl.operations.sweep import trials
+    run, lives = trials._run_scenario, iter(range(3))
     die = lambda: os.kill(os.getpid(), signal.SIGKILL)
-    sweep_trials._run_scenario = lambda *a: die() if next(lives, None) is None else run(*a)
+    trials._run_scenario = lambda *a: die() if next(lives, None) is None else run(*a)
 if role == "successor":
     sys.stdin.read()  # until the doomed worker is dead
 sys.addaudithook(deny_client_files)
