@@ -774,6 +774,7 @@ MOVED: Final = {
     "whatif.scenarios.checks:Check": "whatif.scenarios.check_results:ExpectationResult",
     "whatif.scenarios.checks:Finding": "whatif.scenarios.check_results:Violation",
     # Moved in 0.10.0.
+    "workloads.daemon_set_update:uses_on_delete_strategy": "workloads.workload",
     "causes.nodes.node_affinity_fixes:selected_label_keys": "workloads.uneven_labels",
     "causes.as_loaded": "causes.changes.as_loaded",
     "causes.bisection": "causes.suspects.bisection",

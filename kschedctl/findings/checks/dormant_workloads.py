@@ -30,8 +30,8 @@ from kschedctl.whatif.orders import describe_unscheduled
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
 from kschedctl.workloads.replica_sets import is_same_template
-from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.stateful_set_update import update_partition
+from kschedctl.workloads.workload import pod_template, uses_on_delete_strategy
 
 if TYPE_CHECKING:
     from kschedctl.simulation.api_state import ApiState

@@ -16,7 +16,7 @@ def test_each_cause_is_in_its_workloads_row_and_the_reports_are_folded(in_tmp_pa
 
     page = cli.run("explain", "--no-fixes", "-o", "html", *input_options(cluster)).stdout
 
-    index, *reports = html.unescape(page.partition("<main>")[2]).lower().split("<details><summary>report on ")
+    index, *reports, _total = html.unescape(page.partition("<main>")[2]).lower().split("<details><summary>report on ")
     rows = re.findall(r"<tr.*?</tr>", index, re.DOTALL)[1:]
     assert len(rows) == len(reports) == len(blocked) == 2
     for entry in blocked:
