@@ -123,13 +123,13 @@ def gate(
     from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
 
     from .inputs import check_stdin, load_cluster, scheduling_options
-    from .output import display_options, exit_code, print_report, writer_for
+    from .output import display_options, exit_code, print_report, reading_time, writer_for
     from .progress import progress_observer
     from .question_scope import QuestionScope
 
     context.with_resource(confine_links(os.environ.get(CHECKOUT_VARIABLE)))
     file_outputs = [
-        (writer_for(WRITERS, output_format), path)
+        (output_format, writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
     manifests = ManifestOptions(filename, None, recursive).paths()
@@ -169,8 +169,8 @@ def gate(
         )
     save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats
-    file_display = DisplayOptions(width=120, now=datetime.now(UTC), allowed_caveats=allowed_caveats)
-    for file_writer, path in file_outputs:
+    for output_format, file_writer, path in file_outputs:
+        file_display = DisplayOptions(width=120, now=reading_time(output_format), allowed_caveats=allowed_caveats)
         with open_atomic(str(path)) as file:
             file.write("".join(file_writer([gate_report], file_display)).encode())
     print_report(WRITERS, gate_report, report)

@@ -72,10 +72,15 @@ def display_options(options: OutputOptions) -> DisplayOptions:
         color=use_color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
-        now=None if options.output is Format.HTML else datetime.now(UTC),  # a page is read later
+        now=reading_time(options.output),
         allowed_caveats=allowed_caveats,
         wide_command=wide_command(),
     )
+
+
+def reading_time(output_format: Format) -> datetime | None:
+    """Return the time at which a report gives the age of its snapshot. None for a page, which is read later."""
+    return None if output_format is Format.HTML else datetime.now(UTC)
 
 
 def writer_for(writers: Mapping[Format, Callable[[], W]], output_format: Format) -> W:

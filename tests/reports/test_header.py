@@ -11,6 +11,7 @@ from kschedctl.operations.explain.api import explain
 from kschedctl.operations.preempt.api import preempt
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import format_duration
+from tests.support import cli
 from tests.support.fixture_files import TEST_DATA
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
@@ -54,3 +55,11 @@ def test_header_omits_unknown_snapshot_time():
 )
 def test_durations_are_formatted_in_the_largest_whole_unit(seconds, told):
     assert format_duration(seconds) == told
+
+
+def test_pages_give_the_time_of_the_snapshot_and_not_its_age(in_tmp_path):
+    inputs = ("-f", POD, "-c", str(TEST_DATA / "snapshots/shop.json"))
+    result = cli.run("gate", *inputs, "--no-fixes", "-o", "html", "--output-file", "html=gate.html")
+
+    for page in (result.stdout, Path("gate.html").read_text()):
+        assert "taken 2026-03-01T10:00:00Z" in page
