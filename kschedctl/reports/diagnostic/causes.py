@@ -177,10 +177,17 @@ def _through_chain(entry: Blocked, root: ChainRoot, subject: ScreenSubject) -> t
     cause = _root_cause(entry)
     links = [as_sentence(link.text) for link in root.links]
     evidence = [*links, *cause.evidence, *_need_for_node(entry, root)]
-    if cause.names_workload or root.workload == entry.workload:
-        return f"{subject.state(entry)}: {cause.reason_or_text}", evidence
+    return f"{subject.state(entry)}: {root_reason(entry)}", evidence
+
+
+def root_reason(entry: Blocked) -> str:
+    """Return a clause with a workload's cause, or with the workload that it waits for and the cause of that one."""
+    root = entry.root
+    cause = _root_cause(entry)
+    if root is None or cause.names_workload or root.workload == entry.workload:
+        return cause.reason_or_text
     root_state = f"{short_name(root.workload)}, which {_ROOT_STATES.get(root.stage or '', 'is not running')}"
-    return f"{subject.state(entry)}: it waits for {root_state} because {cause.reason_or_text}", evidence
+    return f"it waits for {root_state} because {cause.reason_or_text}"
 
 
 def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:

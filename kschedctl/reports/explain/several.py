@@ -13,7 +13,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
-from kschedctl.reports.diagnostic.causes import cause_key
+from kschedctl.reports.diagnostic.causes import cause_key, root_reason
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
@@ -180,20 +180,23 @@ def overview_documents(
     fixes = find_fixes() if len(failures) > 1 else ()
     document = summary_document(reports, context, fixes)
     if is_page and all(map(_statuses, failures)) and any(_lacking_pods(failures).values()):
-        return [_as_index(document, _worst_first(_without_consequences(failures)))]
+        return [_as_index(document, _worst_first(_without_consequences(reports)))]
     return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
 
 
-def _as_index(summary: ReportDocument, failures: Sequence[Explanation]) -> ReportDocument:
+def _as_index(summary: ReportDocument, reports: Sequence[Explanation]) -> ReportDocument:
     """Put a row for each workload in place of the first cause and its facts, which its own report has."""
     assert summary.diagnostic is not None
+    failures = [report for report in reports if report.verdict == "no"]
     counts = [count for count in _lacking_pods(failures).values() if count]
     text = f"{plural(len(counts), 'workload')} {'are' if counts[1:] else 'is'} short of {plural(sum(counts), 'pod')}"
+    others = [report for report in reports if report.verdict != "no"]
+    warnings = list(_other_pods_text(others, explain_answer(failures[0])))
     tested_steps = [step for step in summary.diagnostic.steps[:1] if step.proof]
     return replace(
         summary,
         verdict=Headline(Tone.NO, text),
-        diagnostic=Diagnostic(steps=tested_steps, doubts=summary.diagnostic.doubts),
+        diagnostic=Diagnostic(warnings=warnings, steps=tested_steps, doubts=summary.diagnostic.doubts),
         blocks=_workload_tables(failures, with_causes=True),
         is_index=True,
     )
@@ -329,7 +332,7 @@ def _workload_tables(reports: Sequence[Explanation], *, with_causes: bool = Fals
     table.add(Column("short of", CellKind.NUMBER), lambda status: lacking[status])
     if with_causes:
         causes = group_pairs(
-            (status.workload, as_sentence(entry.cause.reason_or_text))
+            (status.workload, as_sentence(root_reason(entry)))
             for report in reports
             for status in _statuses(report)
             for entry in report.blocked_workloads[:1]
