@@ -35,7 +35,7 @@ _SHORT_NAME = re.compile(rf"\b({'|'.join(REAL_NAMES)})\b")
 class Screen:
     command: str
     text: str
-    report: dict
+    report: dict | None
 
 
 def _with_real_names(text):
@@ -53,8 +53,8 @@ def _write(name, content):
     path.write_text(content)
 
 
-def screen_of(case):
-    """Run a case in the current directory."""
+def screen_of(case, *, with_report=False):
+    """Run a case in the current directory. Its JSON report takes a second run."""
     arguments = list(map(_with_real_names, case.arguments))
     case = copy.copy(case)
     case.files = json.loads(_with_real_names(json.dumps(case.files)))
@@ -63,7 +63,7 @@ def screen_of(case):
             _write(name, content)
         result = cli.run(*arguments, exit_codes=(0, 1, 2))
         assert result.stdout, result.stderr
-        report = cli.run(*arguments, "-o", "json", exit_codes=(result.exit_code,)).report
+        report = cli.run(*arguments, "-o", "json", exit_codes=(result.exit_code,)).report if with_report else None
     text = re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:48080", result.stdout)  # a mock server takes any free port
     text = re.sub(r"taken \d+ d ago", "taken 2 h ago", text)  # a stored snapshot ages every day
     command = f"$ kschedctl {shlex.join(arguments)}  # exit code {result.exit_code}"

@@ -76,18 +76,30 @@ def shown_names(screen, class_by_reason):
     return names
 
 
-@pytest.mark.slow(keep=5)
+@pytest.fixture
+def terminal(in_tmp_path, monkeypatch):
+    monkeypatch.setenv("COLUMNS", str(COLUMNS))
+
+
 @pytest.mark.all_orders
 @pytest.mark.parametrize("name", CASES)
-def test_screen_shows_its_code_and_fits_a_terminal(name, class_by_reason, golden, in_tmp_path, monkeypatch):
-    monkeypatch.setenv("COLUMNS", str(COLUMNS))
+def test_screen_is_the_stored_one_and_fits_a_terminal(name, golden, terminal):
     screen = screen_of(CASES[name])
 
     golden(SCREENS / f"{name}.txt", f"{screen.command}\n{screen.text}")
+    assert_fits(screen.text)
+
+
+@pytest.mark.slow
+@pytest.mark.golden  # so that it checks the screens whenever they are rewritten
+@pytest.mark.all_orders
+@pytest.mark.parametrize("name", CASES)
+def test_screen_shows_its_code_and_every_obstacle_in_the_report(name, class_by_reason, terminal):
+    screen = screen_of(CASES[name], with_report=True)
+
     expected = {name, *(cause for cause, shown_by in causes.SHOWN_BY.items() if shown_by == name)}
     shown = shown_names(screen, class_by_reason)
     assert expected <= shown, f"{name} shows only {shown}"
-    assert_fits(screen.text)
     assert list(hidden_obstacles(screen.report, screen.text)) == []
     untested = (part for part in worded_parts(screen.report) if not part.get("nextStepTested"))
     assert not [command for part in untested for command in part.get("commands", ()) if DELETES.search(command)]

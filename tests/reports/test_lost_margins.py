@@ -67,7 +67,7 @@ def test_passing_gate_with_a_doubt_and_a_lost_margin_fits_a_terminal(monkeypatch
         provisioner="disk.example.com",
         volumeBindingMode="WaitForFirstConsumer",
     )
-    screen = screen_of(ask("gate", [database], [storage_class, *app("web", "a1", "b1", cpu=1500)]))
+    screen = screen_of(ask("gate", [database], [storage_class, *app("web", "a1", "b1", cpu=1500)]), with_report=True)
 
     assert screen.report["scenarios"][0]["impact"]["lostMargins"]
     assert_fits(screen.text)
