@@ -73,7 +73,8 @@ def _public_names(module: str) -> list[str]:
 
 def _old_attribute(module: ModuleType, name: str) -> Any:
     old = module.__name__.removeprefix(f"{_ROOT}.")
-    if name == "__all__" and (not vars(module).get("__file__") or MOVED.get(old, "").startswith(f"{old}.")):
+    has_become_folder = MOVED.get(old, "").startswith(f"{old}.")
+    if name == "__all__" and (has_become_folder or not vars(module).get("__file__")):
         return _public_names(old)
     # `from package import submodule` asks for the attribute before it imports the submodule.
     is_forwarded = not name.startswith("_") and not PathFinder.find_spec(name, vars(module).get("__path__", []))

@@ -69,11 +69,16 @@ def test_old_method_name_works_with_deprecation_warning():
         assert cluster.absent_kinds == cluster.kinds_caveats
 
 
-def test_star_import_from_old_module_works_with_warning():
+@pytest.mark.parametrize(
+    ("module", "names"),
+    [("api", {"Cluster", "scheduler_of"}), ("operations.drain", {"drain"})],
+    ids=["moved", "now a folder"],
+)
+def test_star_import_from_old_module_works_with_warning(module, names):
     namespace = {}
     with pytest.deprecated_call():
-        exec("from kschedctl.api import *", namespace)
-    assert {"Cluster", "scheduler_of"} <= set(namespace)
+        exec(f"from kschedctl.{module} import *", namespace)
+    assert names <= set(namespace)
 
 
 @pytest.mark.slow(keep=1)

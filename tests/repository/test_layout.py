@@ -2,6 +2,7 @@
 
 import ast
 import re
+from configparser import ConfigParser
 from pathlib import Path
 
 import pytest
@@ -71,3 +72,17 @@ def test_support_imports_no_suite(imports):
 
 def test_imports_use_full_names():
     assert [path for path in FILES if has_relative_import((TESTS / path).read_bytes())] == []
+
+
+def test_layer_contracts_name_every_folder_of_their_package():
+    # The `exhaustive` option of a contract would require every single module too.
+    contracts = ConfigParser()
+    contracts.read(ROOT / ".importlinter")
+    unlisted = [
+        path.parent.relative_to(ROOT)
+        for contract in contracts.values()
+        if "containers" in contract
+        for path in (ROOT / contract["containers"].replace(".", "/")).glob("*/__init__.py")
+        if path.parent.name not in contract["layers"].split()
+    ]
+    assert unlisted == []
