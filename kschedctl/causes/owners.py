@@ -1,6 +1,6 @@
 """Trace the settings of a cause to the objects that the user must edit, with their values, files and lines.
 
-A cause names a field of the pod, such as `/spec/nodeSelector/disk`, by a `Setting` without an object. Nobody edits
+A cause names a field of the pod, such as `/spec/nodeSelector/disk`, by a `Setting` without an object. No one edits
 that pod. The setting's *owner* is usually the workload, so the result is `/spec/template/spec/nodeSelector/disk` of
 Deployment shop/web, with the value `sdd`, at web.yaml:21. The owner can also be an object that adds the field at
 admission, such as a RuntimeClass.

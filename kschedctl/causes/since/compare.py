@@ -278,7 +278,7 @@ def _merge_group(group: Sequence[StateDifference]) -> StateDifference:
     """Merge several occurrences of one change into a difference that undoes them all.
 
     The evidence and the fix mention each object once. A manifest comes before its live object, so the manifest is the
-    one that the user is told to edit.
+    one that the step edits.
     """
     first_by_object: dict[WorkloadKey, StateDifference] = {}
     for difference in group:

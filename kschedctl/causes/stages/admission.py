@@ -188,7 +188,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
         """Add the fields that the restricted level demands, or give up the host's namespaces."""
         paths = [setting.path for setting in self.reason.settings if setting.path in _HOST_NAMESPACES]
         # A DaemonSet usually exists for its host access. If the first setting at fault is the Namespace's label, the
-        # pods have run with that access before. Neither should be told to give the access up.
+        # pods have run with that access before. No step should remove the access from either.
         if paths and self.workload.kind != "DaemonSet" and self.reason.settings[0].object is None:
             yield _removal_step(paths, f"Otherwise, ask the namespace's owner for {ENFORCE_LABEL}=privileged.")
         if values := self.reason.required_values:
