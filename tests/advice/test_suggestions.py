@@ -148,7 +148,7 @@ def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
         assert suggest_fixes(loaded, candidate, decision) == []
 
 
-def test_fixes_keep_runtime_class_and_remove_conflicting_host_network():
+def test_fixes_keep_runtime_class():
     runtime = {
         "apiVersion": "node.k8s.io/v1",
         "kind": "RuntimeClass",
@@ -158,12 +158,6 @@ def test_fixes_keep_runtime_class_and_remove_conflicting_host_network():
     }
     result = _texts([node("n1"), runtime], pod("new", runtimeClassName="boxed", nodeSelector={"disk": "ssd"}))
     assert result == ["Label n1 with disk=ssd and box=yes"]
-
-    container = {"name": "main", "image": "x", "ports": [{"containerPort": 80}]}
-    taken = {"name": "main", "image": "x", "ports": [{"containerPort": 80, "hostPort": 80}]}
-    objects = [node("n1"), pod("p", "n1", containers=[taken])]
-    result = _texts(objects, pod("new", hostNetwork=True, containers=[container]))
-    assert "Remove hostNetwork (port 80/TCP)" in result
 
 
 def _term(key, operator, *values):

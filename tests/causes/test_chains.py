@@ -36,8 +36,10 @@ def cases(names):
     return [(name, command) for name in names for command in commands if name not in NOT_ASKED.get(command, ())]
 
 
-def blocked(command, objects, release=(), name="web"):
-    entries = cli.ask_json(command, [*c.NODES, *objects], release).report["blocked"]
+def blocked(command, objects, release=(), name="web", *, with_fixes=False):
+    """Return the entry of a workload. Its next step and the order of its settings depend on the fixes."""
+    flags = () if with_fixes else ("--no-fixes",)
+    entries = cli.ask_json(command, [*c.NODES, *objects], release, *flags).report["blocked"]
     return next(entry for entry in entries if entry["workload"]["name"] == name)
 
 
@@ -59,7 +61,7 @@ def assert_follows(name, command):
 
 
 def assert_claims_no_link(name, command):
-    entries = cli.ask_json(command, [*c.NODES, *c.TWINS[name]]).report["blocked"]
+    entries = cli.ask_json(f"{command} --no-fixes", [*c.NODES, *c.TWINS[name]]).report["blocked"]
 
     assert command == "check" or "web" in [entry["workload"]["name"] for entry in entries]
     assert not any(entry["waitsFor"] or entry["root"] for entry in entries)
@@ -89,7 +91,7 @@ def test_other_commands_claim_no_link_either(name, command):
 
 
 def test_entry_names_the_next_workload_and_the_settings_of_the_root_first():
-    entry = blocked(BY_NAME, c.CHAINS["two-links"][1])
+    entry = blocked(BY_NAME, c.CHAINS["two-links"][1], with_fixes=True)
 
     assert (entry["cause"]["code"], entry["waitsFor"]["name"]) == ("PodAffinity", "cache")
     assert [link["waitsFor"]["name"] for link in entry["root"]["links"]] == ["cache", "root"]
@@ -145,7 +147,7 @@ def test_terminal_says_why_a_workload_needs_the_autoscaler():
 
 
 def test_recorded_refusal_at_the_root_has_a_step():
-    assert blocked("simulate", c.CHAINS["refused"][1])["root"]["nextStep"]
+    assert blocked("simulate", c.CHAINS["refused"][1], with_fixes=True)["root"]["nextStep"]
 
 
 def ordered_release(tool, cpu):
@@ -208,7 +210,7 @@ def with_failing_replica(image, revision):
 
 @pytest.mark.parametrize("command", ["explain", f"explain statefulset/web -n {m.NAMESPACE}", "check"])
 def test_replica_of_a_reverted_revision_is_to_be_deleted(command):
-    entry = blocked(command, with_failing_replica("good", "web-good"))
+    entry = blocked(command, with_failing_replica("good", "web-good"), with_fixes=True)
 
     assert entry["cause"]["type"] == "OldRevision"
     assert settings_of(entry)[0] == ("web-1", "/metadata/labels/controller-revision-hash")
@@ -294,7 +296,7 @@ def assert_blames_root(entry, path):
 def test_recorded_preemption_names_the_preemptor(conflict, command):
     preemptor_spec, spec, path = CONFLICTS[conflict]
 
-    assert_blames_root(blocked(command, after_preemption(preemptor_spec, spec)), path)
+    assert_blames_root(blocked(command, after_preemption(preemptor_spec, spec), with_fixes=True), path)
 
 
 @pytest.mark.slow(keep=3)
@@ -303,7 +305,9 @@ def test_recorded_preemption_names_the_preemptor(conflict, command):
 def test_simulated_preemption_names_the_preemptor(conflict, command):
     preemptor_spec, spec, path = CONFLICTS[conflict]
 
-    entry = blocked(command, [CLASS, *c.running("web", spec)], [m.deployment("root", 1, preemptor_spec)])
+    entry = blocked(
+        command, [CLASS, *c.running("web", spec)], [m.deployment("root", 1, preemptor_spec)], with_fixes=True
+    )
 
     assert_blames_root(entry, path)
 
@@ -311,7 +315,9 @@ def test_simulated_preemption_names_the_preemptor(conflict, command):
 def test_drain_names_the_evicted_pod_that_preempts():
     preemptor = c.running("root", m.pod_spec(3000, priorityClassName="urgent"), on="a2")
 
-    assert_blames_root(blocked("drain a2", [CLASS, *preemptor, *c.running("web", m.pod_spec(2000))]), CPU)
+    assert_blames_root(
+        blocked("drain a2", [CLASS, *preemptor, *c.running("web", m.pod_spec(2000))], with_fixes=True), CPU
+    )
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -321,7 +327,7 @@ def test_drain_names_the_evicted_pod_that_preempts():
 def test_workload_that_is_pending_anyway_does_not_blame_the_preemptor(command, cpu, replicas, has_event):
     objects = after_preemption(CONFLICTS["request"][0], m.pod_spec(cpu, **ON_A1), replicas, has_event=has_event)
 
-    entry = blocked(command, objects)
+    entry = blocked(command, objects, with_fixes=True)
 
     assert entry["cause"]["type"] == "InsufficientResource"
     assert ("root", PRIORITY) not in settings_of(entry)
@@ -337,7 +343,7 @@ def test_victim_that_also_outgrows_its_node_does_not_blame_the_preemptor():
 def test_chain_ends_at_a_preemption():
     objects = [*after_preemption(*CONFLICTS["request"][:2]), *c.pending("client", c.beside("web"))]
 
-    entry = blocked(f"explain deployment/client -n {m.NAMESPACE}", objects, name="client")
+    entry = blocked(f"explain deployment/client -n {m.NAMESPACE}", objects, name="client", with_fixes=True)
 
     assert chain_of(entry) == (["PodAffinity"], "web", "Preempted")
     assert settings_of(entry)[0] == ("root", PRIORITY)

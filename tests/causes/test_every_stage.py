@@ -165,7 +165,7 @@ def test_capacity_counts_the_template_that_a_change_gives():
 def test_queue_that_holds_a_job_is_its_cause(command):
     cluster = [m.node("a1"), kueue.flavor(), kueue.cluster_queue(cpu=1), kueue.local_queue()]
 
-    (entry,) = run(command, cluster, kueue.job(cpu=2000), flags=("-o", "json")).report["blocked"]
+    (entry,) = run(command, cluster, kueue.job(cpu=2000), flags=("--no-fixes", "-o", "json")).report["blocked"]
 
     assert (entry["stage"], entry["cause"]["type"], entry["cause"]["code"]) == (
         "hold",

@@ -77,7 +77,7 @@ def test_storage_capacity(command, size, kind):
     fields = {"storageClassName": "zonal", "nodeTopology": {}, "capacity": size}
     published = [m.manifest("storage.k8s.io/v1", "CSIStorageCapacity", "c", m.NAMESPACE, **fields)] * bool(size)
     cluster = [*NODES, driver, claim, m.storage_class(), *published]
-    cause = result(command, cluster, m.pod("db", m.pod_spec(100, volumes=DATA)))["cause"]
+    cause = result(f"{command} --no-fixes", cluster, m.pod("db", m.pod_spec(100, volumes=DATA)))["cause"]
     assert (cause["object"]["kind"], cause["decisive"]) == (kind, size is None)
 
 
@@ -89,7 +89,9 @@ def test_too_few_values_of_a_topology_key(command):
         owned("web-0", spec | {"nodeName": "a1"}, "StatefulSet", "web"),
         owned("web-1", spec, "StatefulSet", "web"),
     ]
-    cause = result(command, [m.node("a1"), m.node("a2"), m.stateful_set("web", 2, spec), *pods])["cause"]
+    cause = result(f"{command} --no-fixes", [m.node("a1"), m.node("a2"), m.stateful_set("web", 2, spec), *pods])[
+        "cause"
+    ]
     assert cause["field"] == "spec.template.spec.affinity.podAntiAffinity"
     assert "span only 1" in cause["text"]
 

@@ -156,7 +156,9 @@ def test_calling_a_rollout_off_is_no_pass():
 
 def test_new_replica_does_not_stand_in_for_the_rollout():
     release = [m.deployment("web", 2, m.pod_spec(3000, image="app:2", **ON_SSD))]
-    assert changed(report_since("gate -f r.json", HEALTHY, HEALTHY, release)) == [("web", "/spec/replicas", "1")]
+    assert changed(report_since("gate -f r.json --no-fixes", HEALTHY, HEALTHY, release)) == [
+        ("web", "/spec/replicas", "1")
+    ]
 
 
 def test_scaling_back_to_zero_is_no_pass():
@@ -180,7 +182,7 @@ def test_pending_pod_is_admitted_again_with_the_old_default():
 @pytest.mark.parametrize(("header", "is_new"), [({}, True), ({"storedKinds": ["nodes", "pods"]}, False)])
 def test_kind_that_was_not_recorded_is_no_difference(header, is_new):
     earlier = snapshot(HEALTHY, takenAt=s.ago(900), **header)
-    report = report_since("gate -f r.json", earlier, [*HEALTHY, m.quota({"pods": "1"})])
+    report = report_since("gate -f r.json --no-fixes", earlier, [*HEALTHY, m.quota({"pods": "1"})])
     assert bool(changed(report)) == is_new
 
 

@@ -77,7 +77,7 @@ def test_volumes_in_two_zones_need_one_copy():
 def test_pods_that_a_limit_range_rejects_are_a_no(command, item, field):
     limits = m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": [{"type": "Container", **item}]})
     release = m.deployment("web", 1, m.pod_spec(500))
-    report = run(command, [*NODE, limits], release, flags=("-o", "json")).report
+    report = run(command, [*NODE, limits], release, flags=("--no-fixes", "-o", "json")).report
     assert report["verdict"] == ("no" if field else "yes")
     assert field is None or f"{field} of LimitRange {m.NAMESPACE}/bounds" in json.dumps(report)
 

@@ -202,8 +202,11 @@ def test_many_workloads_fit_one_screen(run, golden):
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
 def test_other_formats_name_every_workload_and_escape_recorded_text(run, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")
-    out = run("explain", "-c", cluster_file([*incident(), *hostile]), "-o", output).out
+    out = run("explain", "-c", cluster_file([*incident(), *hostile]), "-o", output, "--no-fixes").out
     assert all(f"checkout-{i}" in out for i in range(12))
+    # Fixes must escape the text too. A small cluster keeps their search short.
+    oversized = s.pod("trainer", on="", spec=m.pod_spec(9000))
+    out += run("explain", "-c", cluster_file([oversized, *hostile]), "-o", output).out
     assert "\x1b" not in out
     assert output == "wide" or "<script>alert" not in out
 

@@ -143,7 +143,7 @@ def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])
     pod_spec["tolerations"] += [] if tolerates else [{"key": "dedicated", "operator": "Exists"}]
     cluster = with_pods(live := workload("Deployment", pod_spec), pod_spec)
-    unreachable = ("--fail-mode", "unreachable")
+    unreachable = ("--fail-mode", "unreachable", "--no-fixes")
     survives = {"survives": {"zones": 1}}
     for change in (("--fail-domain", f"{m.ZONE}=b"), ("--remove-node", "b1")):
         assert run_on("simulate", cluster, [live], *change, *unreachable, "--strict-caveats")[0] == tolerates

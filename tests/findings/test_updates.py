@@ -47,7 +47,7 @@ def stored_pod():
 )
 def test_bare_pod_may_change_only_its_image(run_on, fields, expected):
     release = m.pod("tool", container(**{"args": ["serve"], **fields}))
-    assert outcome(run_on, "simulate", [*BASE, stored_pod()], [release]) == expected
+    assert outcome(run_on, "simulate", [*BASE, stored_pod()], [release], "--no-fixes") == expected
 
 
 def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
@@ -127,7 +127,8 @@ def test_changed_default_of_kueue_is_unknown_if_it_concerns_the_job(run_on, vers
 
 
 def is_kueue_unknown(run_on, cluster, release):
-    return "queue-feature-ignored" in outcome(run_on, "simulate", [*BASE, *cluster], release, "--orders", "1")[1]
+    _, codes = outcome(run_on, "simulate", [*BASE, *cluster], release, "--orders", "1", "--no-fixes")
+    return "queue-feature-ignored" in codes
 
 
 @pytest.mark.parametrize(
