@@ -8,6 +8,7 @@ from kschedctl.objects.karpenter import DO_NOT_DISRUPT
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from tests.support import cli
 from tests.support.cluster_autoscaler import asg, group, member, status
+from tests.support.input_files import write_files
 from tests.support.karpenter import EC2_TYPES, cluster, ec2, new_nodes, node_class, pool, reason, web
 from tests.support.mutated_workloads import container, counts, manifest, running
 from tests.support.own_formats import caveats, scenario
@@ -248,16 +249,17 @@ def test_scale_up_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flag", ["", "--autoscale"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
-def test_version_comparison_shows_new_nodes(ask, verb, flag):
+def test_version_comparison_shows_new_nodes(in_tmp_path, verb, flag):
     command = f"{verb} r.json -c c.json --kubernetes-version 1.35,1.36 {flag}"
-    ask(command, c=cluster(pool()), r=[web()])
+    write_files(c=cluster(pool()), r=[web()])
     text = " ".join(cli.run(*command.split(), "-o", "wide").stdout.split())
     assert f"{'after' if flag else 'Until'} Karpenter adds 1 node" in text
     assert "m5.xlarge node in NodePool general" in text
 
 
 def test_capacity_suggests_autoscale_if_the_cluster_has_an_autoscaler(ask):
-    reports = [ask("capacity r.json -c c.json", c=cluster(*pools), r=[web()])[1] for pools in ([], [pool()])]
+    command = "capacity r.json -c c.json --no-fixes"
+    reports = [ask(command, c=cluster(*pools), r=[web()])[1] for pools in ([], [pool()])]
     assert ["--autoscale" in str(report["cluster"]["caveats"]) for report in reports] == [False, True]
 
 

@@ -41,7 +41,8 @@ from tests.support.releases import (
     [("PreSync", 1), ("Sync", 0), ("PostSync", 0), ("PostSync, PreSync", 1)],
 )
 def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expected):
-    assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(argo_hook(events, "3"))])[0] == expected
+    chart = [web(cpu="100m"), form(argo_hook(events, "3"))]
+    assert ask(f"{SIMULATE} --no-fixes", cluster=RUNNING, chart=chart)[0] == expected
 
 
 @pytest.mark.slow(keep=3)

@@ -193,10 +193,10 @@ def test_node_role_stands_for_a_pool_without_a_label():
     worker = {"pool": None, "node-role.kubernetes.io/worker": ""}
     cluster = [*(labeled(node, worker) for node in pool("ab")), *TINY]
 
-    (measured,) = Case("capacity", cluster).report()["pools"]
+    (measured,) = Case("capacity --orders 1", cluster).report()["pools"]
 
     assert (measured["pool"], measured["role"]) == ("", "worker")
-    assert Case("plan --replace-pool worker=3", cluster).report()["verdict"] != "no"
+    assert Case("plan --orders 1 --replace-pool worker=3", cluster).report()["verdict"] != "no"
 
 
 def test_simulated_growth_states_its_share():
@@ -207,8 +207,9 @@ def test_simulated_growth_states_its_share():
 
 def test_pods_that_nothing_replaces_are_counted():
     bare = patched(app("shell", "a")[-1], metadata={"ownerReferences": None})
+    report = Case("capacity --orders 1", [*pool("ab"), *TINY, bare]).report()
 
-    assert Case("capacity", [*pool("ab"), *TINY, bare]).report()["pools"][0]["podsWithoutController"] == 1
+    assert report["pools"][0]["podsWithoutController"] == 1
 
 
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS)
@@ -255,7 +256,8 @@ def test_plan_stays_within_the_limits_if_another_pool_has_room(autoscaler):
 
 def test_workload_that_spans_pools_has_one_row_of_changes():
     nodes = [*pool("a"), *pool("b", "other")]
-    case = Case("capacity --since old.json", [*nodes, *app("web", *"aaab")], old=[*nodes, *app("web", *"abb")])
+    old = [*nodes, *app("web", *"abb")]
+    case = Case("capacity --orders 1 --since old.json", [*nodes, *app("web", *"aaab")], old=old)
 
     (row,) = (line for line in screen(case).splitlines() if line.startswith("  shop/Deployment/web"))
 

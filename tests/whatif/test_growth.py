@@ -185,10 +185,9 @@ def test_since_names_the_workloads_behind_a_change():
     ],
 )
 def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
-    case = Case("capacity --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
-    case.report()  # writes the files
+    result = cli.ask("capacity --orders 1 --since earlier.json", [*NODES, *WEB], earlier=[*NODES, *earlier_workloads])
 
-    assert f"(cpu), and total {clause}" in " ".join(cli.run(*case.arguments).stdout.split())
+    assert f"(cpu), and total {clause}" in result.text
 
 
 @pytest.mark.slow(keep=1)

@@ -124,7 +124,7 @@ def test_pool_that_cannot_lose_a_node_leads_although_another_is_fuller():
     cluster = [labeled(m.node(name), {"pool": pool}) for pool, names in pools.items() for name in names]
     cluster += app("web", *"abcd" * 3, cpu=900, pod={"nodeSelector": {"pool": "big"}})
     cluster += app("api", *"ef" * 3, cpu=700, pod={"nodeSelector": {"pool": "small"}})
-    case = Case("capacity", cluster)
+    case = Case("capacity --orders 1", cluster)
 
     assert [pool["nodeLoss"]["survives"] for pool in case.report()["pools"]] == [True, False]
     assert "Pool small" in cli.run(*case.arguments, "-q").stdout
@@ -197,7 +197,7 @@ def two_pools(web_cpu):
 
 
 def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
-    case = Case("capacity --no-fixes", two_pools(2500))
+    case = Case("capacity --orders 1 --no-fixes", two_pools(2500))
 
     assert case.report()["verdict"] == "no"
     assert "Pool apps" in cli.run(*case.arguments, "-q").stdout
@@ -205,7 +205,7 @@ def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
 
 def test_since_leads_with_the_pool_that_has_changed():
     write_list("earlier.json", two_pools(400))
-    case = Case("capacity --since earlier.json", two_pools(1000))
+    case = Case("capacity --orders 1 --since earlier.json", two_pools(1000))
 
     assert [len(pool["workloads"]) for pool in case.report()["since"]["pools"]] == [0, 1]
     assert "Pool apps went from 10% to 25%" in cli.run(*case.arguments, "-q").stdout
@@ -216,7 +216,7 @@ def test_imagined_growth_piles_up_no_pods(options):
     spec = {"containers": [{"name": "app", "image": "example.com/app:1"}]}
     objects = [*NODES, *WEB, *running(m.deployment("free", 40, spec), *"ab" * 20)]
 
-    report = Case(f"capacity {options}", objects).report()
+    report = Case(f"capacity --orders 1 {options}", objects).report()
 
     assert report["pools"][0]["podsWithoutRequests"]
     assert "no-requests" not in {finding["code"] for finding in report["findings"]}

@@ -69,7 +69,8 @@ def test_vpa_policy_and_limit_ratio_apply():
     policy = {
         "containerPolicies": [{"containerName": "*", "minAllowed": {"cpu": "200m"}, "controlledResources": ["cpu"]}]
     }
-    report = case(SHRINK, [*LIMITED, patched(vpa("web", "50m"), spec={"resourcePolicy": policy})]).run().report
+    objects = [*LIMITED, patched(vpa("web", "50m"), spec={"resourcePolicy": policy})]
+    report = case("plan --shrink --orders 1", objects).run().report
 
     assert report["fixes"][0]["changes"][0]["patch"][0]["value"] == {
         "requests": {"cpu": "200m"},
@@ -139,7 +140,7 @@ def test_stale_or_foreign_report_is_no_firm_pass(entry, expected):
 @pytest.mark.parametrize(("clusters", "cpu"), [(["dev", "prod"], 4000), (["prod", "dev"], 2000), (["dev"], 8400)])
 def test_context_of_the_snapshot_selects_the_cluster(clusters, cpu):
     scans = (scan("web", 0.5 * step, cluster=name, pods=[{"name": "old"}]) for step, name in enumerate(clusters, 1))
-    question = case(SHRINK, WEB, *scans)
+    question = case("plan --shrink --orders 1", WEB, *scans)
     header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "origin": {"context": "prod"}}
     question.files["cluster"] = header | {"items": question.files["cluster"]}
 
@@ -198,8 +199,9 @@ def test_higher_memory_can_take_the_saving():
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("cpu", [2100, 1000], ids=["this rollout", "the next rollout"])
 def test_requests_that_stop_a_rollout_are_not_offered(cpu):
-    web = app("web", *EVERYWHERE, cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
-    report = case(SHRINK, [m.node("c1", cpu=500), *web, vpa("web", "2050m")]).run().report
+    web = app("web", "a1", cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    cluster = [m.node("a1"), m.node("c1", cpu=500), m.pdb("nothing", maxUnavailable=1), *web, vpa("web", "2050m")]
+    report = Case("plan --shrink --orders 1 --right-size vpa", cluster).run().report
 
     assert (report["verdict"], report["nodes"], report["rightSizing"]["both"]) == ("no", [], None)
     assert "2050m" not in json.dumps([fix["changes"] for fix in report["fixes"]])

@@ -65,7 +65,7 @@ def deploy(ask):
         files = {"web": [workload("Deployment", "web", replicas, cpu=cpu, pod=spec)]}
         files |= ({"cluster": cluster} if cluster else {}) | ({"groups": groups} if groups else {})
         options += " --node-groups groups.json" if groups else ""
-        return Outcome(*ask(f"simulate -c cluster.json -f web.json --autoscale {options}", **files))
+        return Outcome(*ask(f"simulate -c cluster.json -f web.json --autoscale --no-fixes {options}", **files))
 
     return run
 

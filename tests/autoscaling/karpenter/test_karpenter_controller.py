@@ -133,7 +133,7 @@ REASONS = {
 @pytest.mark.parametrize("expected", REASONS)
 def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
-    assert reason(simulate([node_pool, node_class()], release)).startswith(expected)
+    assert reason(simulate([node_pool, node_class()], release, flags="--no-fixes")).startswith(expected)
 
 
 def test_windows_node_class_cannot_use_the_types_of_linux_nodes(simulate):

@@ -49,7 +49,7 @@ def test_snapshots_keep_the_result_but_no_secrets(ask):
     ask("snapshot convert c.json -o s.json", c=cluster(node_pool, settings), web=web(9))
     ask("snapshot convert c.json --redact names -o r.json")
     for file in ("c.json", "s.json", "r.json"):
-        _, report = ask(f"simulate --autoscale -f web.json -c {file}")
+        _, report = ask(f"simulate --autoscale --no-fixes -f web.json -c {file}")
         assert (counts(report), new_nodes(report, "capacityType")) == ((6, 3), ["on-demand"] * 2)
     assert "hunter2" not in Path("s.json").read_text()
     assert not [name for name in ("general", "private", "zone-b", "id-b") if name in Path("r.json").read_text()]

@@ -45,11 +45,14 @@ def outcomes(simulator, without=()):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_trials_are_the_same_without_inert_pods(seed):
+def test_trials_are_the_same_without_inert_pods_or_remembered_templates(seed, monkeypatch):
     simulator = settled(tight_cluster(seed))
     inert = inert_pods(simulator)
     assert inert == {(m.NAMESPACE, f"{name}-5d4f-0") for name in list(PENDING)[:3]}
-    assert outcomes(simulator, inert) == outcomes(simulator)
+    expected = outcomes(simulator, inert)
+    assert outcomes(simulator) == expected
+    monkeypatch.setattr(cluster_autoscaler, "_template_memory", lambda *_: None)
+    assert outcomes(simulator) == expected
 
 
 @pytest.mark.parametrize(
@@ -66,14 +69,6 @@ def test_pod_that_a_node_pool_could_take_below_its_limit_is_not_inert(cpu, selec
 
 def test_pod_of_a_workload_that_trials_restart_is_not_inert():
     assert not inert_pods(settled([m.node("n0"), *app("web", "n0", "", pod={"nodeSelector": {"pool": "retired"}})]))
-
-
-@pytest.mark.parametrize("seed", SEEDS)
-def test_remembered_templates_give_the_same_nodes_and_reasons(seed, monkeypatch):
-    simulator = settled(tight_cluster(seed))
-    remembered = outcomes(simulator)
-    monkeypatch.setattr(cluster_autoscaler, "_template_memory", lambda *_: None)
-    assert outcomes(simulator) == remembered
 
 
 def test_templates_are_tried_again_after_a_daemon_set_changes():

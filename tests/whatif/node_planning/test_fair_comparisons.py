@@ -32,7 +32,8 @@ def test_type_of_the_same_nominal_size_gets_the_same_count(price, best):
     ("cpu", "pods", "count", "is_swap"), [(8, 110, 4, True), (8, 50, 4, False), (3, 110, 4, False), (8, 110, 3, False)]
 )
 def test_swap_needs_as_much_of_everything(cpu, pods, count, is_swap):
-    (row,) = options(move(f"new:{count}", command=SAFE_PLAN, shapes=[shape("new", cpu, 1, pods=pods)]))
+    case = move(f"new:{count}", command=SAFE_PLAN, shapes=[shape("new", cpu, 1, pods=pods)])
+    (row,) = case.report()["replacement"]["options"]
     assert row["swap"] is is_swap
 
 

@@ -9,6 +9,7 @@ from tests.support.autoscaled_nodes import cluster_autoscaler, karpenter
 from tests.support.cases import Case, container
 from tests.support.check_clusters import NODES, app, hpa, nodes, running
 from tests.support.findings import unknown_codes
+from tests.support.input_files import write_files
 from tests.support.node_pools import POOL, RECREATE, move
 from tests.support.recommendations import scan
 
@@ -16,7 +17,7 @@ pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
 
 
 def screen(case):
-    case.run()
+    write_files(**case.files)
     return " ".join(cli.run(*case.arguments).stdout.split())
 
 
@@ -115,5 +116,6 @@ def test_history_leads_even_if_no_growth_fits():
     def cluster(cpu):
         return [m.node("a"), *app("web", *"aa", cpu=cpu)]
 
-    headline = screen(Case("capacity --since old.json", cluster(1800), old=cluster(900))).partition("old.json")[0]
+    case = Case("capacity --since old.json --orders 1 --no-fixes", cluster(1800), old=cluster(900))
+    headline = screen(case).partition("old.json")[0]
     assert "total cpu requests rose 100%" in headline
