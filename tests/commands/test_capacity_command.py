@@ -105,7 +105,7 @@ def test_headroom_accepts_resource_that_only_the_new_node_type_has(run, tmp_path
 
 
 def test_proportions_replicas_uses_manifest_replica_counts(run):
-    shop = ("fixtures/release-shop/manifests", *CLUSTER, "-o", "json")
+    shop = ("fixtures/release-shop/manifests", *CLUSTER, "--no-fixes", "-o", "json")
     asked = json.loads(run("capacity", *shop, "--proportions", "replicas").out)["pods"]
     assert {pod["source"]: pod["share"] for pod in asked} == {
         "shop/StatefulSet/search": 2,

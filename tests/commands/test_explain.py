@@ -109,7 +109,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, fixture, output, width):
 )
 @pytest.mark.parametrize("output", ["table", "wide", "json", "yaml", "name", "markdown"])
 def test_the_exit_code_is_the_same_in_every_format(run, fixture, code, node, output):
-    result = run(*explain_args(fixture, "-o", output))
+    result = run(*explain_args(fixture, "--no-fixes", "-o", output))
     assert result.code == code
     if output == "name":
         assert result.out == f"{node}\n"

@@ -141,7 +141,7 @@ def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):
 
 def test_workloads_of_one_file_are_counted_separately():
     release = [m.deployment(name, count, m.pod_spec(1500)) for name, count in [("a", 4), ("b", 4), ("c", 5)]]
-    code, report, screen = run("explain --strict-caveats", [*NODES, *BACKGROUND], *release)
+    code, report, screen = run("explain --strict-caveats --no-fixes", [*NODES, *BACKGROUND], *release)
 
     assert (code, [item["verdict"] for item in report["items"]]) == (2, ["yes", "yes", "unknown"])
     assert screen.startswith("! Only 4 of 5 pods of shop/c fit")

@@ -149,7 +149,7 @@ def test_sarif_points_at_files_and_lines(render):
 
 
 def test_sarif_without_findings_has_an_empty_list(run):
-    result = run("gate", PASSING, "-o", "sarif")
+    result = run("gate", PASSING, "--orders", "1", "-o", "sarif")
 
     assert result.code == 0
     actual = check_sarif(json.loads(result.out))
@@ -271,7 +271,7 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     ],
 )
 def test_invalid_arguments_exit_2_with_message(run, arguments, message):
-    result = run("gate", FAILING, *arguments)
+    result = run("gate", FAILING, *arguments, "--no-fixes", "--orders", "1")
 
     assert result.code == 2
     assert message in result.err

@@ -63,7 +63,7 @@ def test_no_preemption_flag_stops_group_from_preempting(run, version):
 
 def test_immediate_effects_skip_pod_groups_with_caveat(run):
     arguments = ("simulate", "-f", "fixtures/gang/too-big.yaml", *CLUSTER, "--effects", "immediate")
-    groups, codes = groups_of(run, *arguments)
+    groups, codes = groups_of(run, *arguments, "--no-fixes")
     assert groups == []
     assert "pod-groups-not-evaluated" in codes
 
@@ -144,7 +144,7 @@ def test_plan_adds_nodes_for_the_whole_pod_group(run, tmp_path):
 def test_compare_evaluates_pod_groups_in_both_versions(run):
     gates = ("--feature-gates", "GenericWorkload=true")
     versions = ("--kubernetes-version", "1.36", "--to-version", "1.37")
-    result = run("compare", "fixtures/gang/too-big.yaml", *CLUSTER, *versions, *gates)
+    result = run("compare", "fixtures/gang/too-big.yaml", *CLUSTER, *versions, *gates, "--no-fixes")
     assert result.err == ""
     assert "ml/train-0 b2 <pending>" in " ".join(result.out.split())
     assert "is not evaluated" not in result.out

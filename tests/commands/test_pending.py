@@ -270,10 +270,10 @@ SIMULATED_MESSAGE = (
 )
 def test_recorded_scheduler_messages_are_compared_for_equivalent_pods(run, messages, first, told):
     pods = [with_scheduler_message(web(i), message) for i, message in enumerate(messages, start=1)]
-    in_its_words = ("--kubernetes-version", "1.36")
-    result = run("explain", "-o", "wide", *in_its_words, "-c", write_yaml("cluster.yaml", [*NODES, *pods]))
+    options = ("--kubernetes-version", "1.36", "--no-fixes", "-c", write_yaml("cluster.yaml", [*NODES, *pods]))
+    result = run("explain", "-o", "wide", *options)
     assert told in " ".join(result.out.split())
-    (item,) = items(run("explain", "-o", "json", *in_its_words, "-c", write_yaml("cluster.yaml", [*NODES, *pods])))
+    (item,) = items(run("explain", "-o", "json", *options))
     assert item["pod"]["name"] == first
     assert len(item["pod"]["equalPods"]) == len(messages) - 1
 

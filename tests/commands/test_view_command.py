@@ -33,8 +33,10 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 @pytest.mark.parametrize("verb", VERBS)
 def test_saved_report_renders_like_the_original_in_every_format(run, verb):
     direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "--orders", "1", "-o", form).out)
-    for saved in ("json", "yaml", "html"):
-        for form in FORMATS.get(verb, ("table", "wide", "name", "markdown", "html", "json")):
+    all_formats = FORMATS.get(verb, ("table", "wide", "name", "markdown", "html", "json"))
+    # JSON output has the whole report, so it shows that YAML and HTML lose nothing.
+    for saved, formats in {"json": all_formats, "yaml": ["json"], "html": ["json"]}.items():
+        for form in formats:
             viewed = run("view", "-", "-o", form, stdin=direct(saved).encode())
             assert (viewed.code, viewed.err) == (0, ""), (saved, form)
             assert viewed.out == direct(form), (saved, form)

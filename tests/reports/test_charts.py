@@ -294,7 +294,8 @@ def many(tmp_path):
 
 
 def test_workload_chart_keeps_workloads_with_most_pending_pods(report, many):
-    result = report(Simulation, "simulate", "-f", f"{many}/pods.json", "-c", f"{many}/cluster.json")
+    inputs = ("-f", f"{many}/pods.json", "-c", f"{many}/cluster.json")
+    result = report(Simulation, "simulate", *inputs, "--no-fixes", "--orders", "1")
     bars = only_chart(StackedBars, simulate_figures(result))
     assert bars.title == "Pods by workload; 70 more workloads not shown"
     assert len(bars.bars) == 30

@@ -34,19 +34,10 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
     for max_lines in (1, 12, 24):
         monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", max_lines)
         monkeypatch.setattr("kschedctl.writers.terminal.document.TALL_SCREEN_LINES", max_lines)
-        assert " ".join(warnings) in " ".join(run("view", "report.json", "-o", "table").out.split())
-
-
-@pytest.mark.usefixtures("in_tmp_path")
-def test_lost_margins_do_not_hide_the_first_node_to_remove(run, monkeypatch):
-    report = PLANS["shrink"].run().stdout
-    Path("report.json").write_text(report)
-    first_node = json.loads(report)["nodes"][0]["name"]
-    monkeypatch.setattr("kschedctl.writers.terminal.document.SCREEN_LINES", 1)
-    monkeypatch.setattr("kschedctl.writers.terminal.document.TALL_SCREEN_LINES", 1)
-
-    rows = [line.split()[:2] for line in run("view", "report.json", "-o", "table").out.splitlines()]
-    assert ["1", first_node] in rows
+        screen = run("view", "report.json", "-o", "table").out
+        assert " ".join(warnings) in " ".join(screen.split())
+        if plan == "shrink":  # The warnings must not hide the first node to remove.
+            assert ["1", report.nodes[0].name] in [line.split()[:2] for line in screen.splitlines()]
 
 
 @pytest.mark.usefixtures("in_tmp_path")

@@ -19,9 +19,9 @@ ROOM = "fixtures/gate-release/room.yaml"
 def test_caveat_shared_by_scenarios_is_printed_once(monkeypatch):
     monkeypatch.chdir(ROOT)
     caveat = Caveat(code="kind-missing", message="no CSINode in the input", may_change_answer=True)
-    report = gate([ROOM, ROOM], lambda paths: Cluster.load(*paths))
+    report = gate([ROOM], lambda paths: Cluster.load(*paths))
     scenarios = []
-    for scenario in report.scenarios:
+    for scenario in report.scenarios * 2:
         result = scenario.simulation
         weakened = replace(result, cluster=replace(result.cluster, caveats=[caveat]))
         scenarios.append(replace(scenario, simulation=weakened))
