@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from commands import main
 from tests.support import cli
@@ -57,6 +58,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "golden: compares with a stored file (set for every user of that fixture)")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
+        # Hypothesis would parse all our modules for constants to try, and has no setting for that.
+        providers.is_local_module_file = lambda path: False
     corpus = config.getoption("--corpus")
     if corpus and not any((corpus / folder).is_dir() for folder in CORPUS_FOLDERS):
         raise pytest.UsageError(f"--corpus: {corpus} has none of the folders {', '.join(CORPUS_FOLDERS)}")

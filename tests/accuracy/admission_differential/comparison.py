@@ -33,7 +33,7 @@ def our_answer(case: dict, directory: Path, *, as_snapshot: bool = False) -> tup
     cluster_path = str(directory / "cluster.json")
     if as_snapshot:
         cli.run("snapshot", "convert", cluster_path, "-o", cluster_path := str(directory / "snapshot.json"))
-    options = ("-c", cluster_path, "-o", "json", "--kubernetes-version", VERSION)
+    options = ("-c", cluster_path, "-o", "json", "--no-fixes", "--kubernetes-version", VERSION)
     try:
         report = _report(case, release, options)
     except cli.NoAnswerError as error:
