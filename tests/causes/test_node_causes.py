@@ -89,9 +89,8 @@ def test_too_few_values_of_a_topology_key(command):
         owned("web-0", spec | {"nodeName": "a1"}, "StatefulSet", "web"),
         owned("web-1", spec, "StatefulSet", "web"),
     ]
-    cause = result(f"{command} --no-fixes", [m.node("a1"), m.node("a2"), m.stateful_set("web", 2, spec), *pods])[
-        "cause"
-    ]
+    cluster = [m.node("a1"), m.node("a2"), m.stateful_set("web", 2, spec), *pods]
+    cause = result(f"{command} --no-fixes", cluster)["cause"]
     assert cause["field"] == "spec.template.spec.affinity.podAntiAffinity"
     assert "span only 1" in cause["text"]
 

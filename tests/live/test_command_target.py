@@ -28,11 +28,10 @@ def options_of_commands(text):
 
 
 @pytest.mark.parametrize("command", [pytest.param("explain", marks=pytest.mark.slow), "gate"])
-def test_command_has_context_and_kubeconfig(question, kubeconfig, command):
-    Path("report.json").write_text(cli.run(command, *question, "-o", "json", exit_codes=cli.ANY_VERDICT).stdout)
-    for output in ("wide", "json", "html"):
-        text = cli.run("view", "report.json", "-o", output).stdout
-        assert options_of_commands(text) == {f"--context admin --kubeconfig {kubeconfig} "}, output
+@pytest.mark.parametrize("output", ["wide", "json", "html"])
+def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
+    result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)
+    assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}
 
 
 def test_formats_for_ci_have_only_the_context(question, kubeconfig):
@@ -46,8 +45,7 @@ def test_formats_for_ci_have_only_the_context(question, kubeconfig):
 @pytest.mark.parametrize(("options", "shown"), [((), "(admin)"), (("--redact", "names"), "redacted")])
 def test_screen_of_a_snapshot_says_where_its_names_are_from(kubeconfig, options, shown):
     cli.run("snapshot", "take", "--kubeconfig", str(kubeconfig), "-o", "prod.json", *options)
-    result = cli.run("simulate", "-c", "prod.json", "--no-fixes", "--orders", "1", exit_codes=cli.ANY_VERDICT)
-    assert shown in result.text
+    assert shown in cli.run("simulate", "-c", "prod.json", "--no-fixes", exit_codes=cli.ANY_VERDICT).text
 
 
 def test_quoted_text_is_neither_a_command_nor_an_option():
