@@ -130,7 +130,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=42)
+@pytest.mark.slow("simulate -f pod.json --queue replay -o html", "sweep sweep.json -o html")
 @pytest.mark.parametrize("arguments", CASES, ids=" ".join)
 def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inputs, arguments):
     monkeypatch.setenv("COLUMNS", "160")

@@ -35,7 +35,7 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"])
 @pytest.mark.parametrize(
     ("live", "code"),
@@ -53,6 +53,7 @@ def test_every_command_reports_an_admission_rejection_once(ask, command, live, c
     assert caveats(report).count(code) == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "gate -f m.json"])
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_workload_with_an_invalid_template_is_a_no(ask, command, replicas):
@@ -74,7 +75,7 @@ def test_pvc_grows_only_if_its_storage_class_allows_it(ask, allowed):
     assert ("apply-rejected" in caveats(report)) == (not allowed)
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("node_systems", "fields", "weight"),
     [
@@ -107,7 +108,7 @@ def test_pod_spec_passes_exactly_its_expected_pod_security_level(level):
         assert next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("hard", r.STORAGE_QUOTAS)
 @pytest.mark.parametrize(
     "workload",
@@ -181,7 +182,7 @@ POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("template", "spec", "objects", "fails"),
     [
@@ -215,7 +216,7 @@ def test_replacement_pod_goes_through_admission_again(ask, template, spec, objec
         assert ask(f"{command} -c c.json", **files)[0] == fails, command
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("case", r.EVICTED_JOBS)
 def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     fields, fails = r.EVICTED_JOBS[case]
@@ -251,7 +252,7 @@ def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, exp
         assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == (limit < evicted)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["preempt m.json -c c.json", SIMULATE])
 @pytest.mark.parametrize("node", ["a1", "b1"], ids=["victim", "victim-of-a-replacement"])
 @pytest.mark.parametrize("limit", [0, 1])
@@ -277,6 +278,7 @@ def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command
     assert advice in step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("classes", "deleted"), [([], False), (["kata"], False), (["gvisor"], True)])
 def test_deleted_runtime_class_is_a_caveat(ask, classes, deleted):
     spec = r.SPEC | {"runtimeClassName": "kata"}

@@ -38,6 +38,7 @@ def test_nodes_with_a_shared_fault_are_no_node_type(nodes, copied):
     assert [node_type.like for node_type in own_node_types(list(map(made, nodes)), []).shapes] == copied
 
 
+@pytest.mark.slow
 @both_commands
 def test_shared_fault_is_quoted_and_no_node_is_added(command):
     cluster = [not_ready("n1"), not_ready("n2")]
@@ -62,7 +63,7 @@ ON_DELETE = {"updateStrategy": {"type": "OnDelete"}}
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @both_commands
 @pytest.mark.parametrize(
     ("objects", "is_deleted"),
@@ -79,6 +80,7 @@ def test_template_change_comes_with_the_deletion_that_it_needs(command, objects,
     assert ("delete the pending pod" in step) == is_deleted
 
 
+@pytest.mark.slow
 @both_commands
 def test_step_lists_the_zones_with_usable_nodes(command):
     nodes = [m.node("a1", "north"), m.node("b1", "south"), m.node("c1", "west", tainted=True)]
@@ -124,6 +126,7 @@ def openshift(annotations):
     return [worker, m.node("infra"), namespace, scheduler]
 
 
+@pytest.mark.slow
 @both_commands
 def test_default_node_selector_is_turned_off_at_the_namespace(command):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(10))

@@ -33,7 +33,7 @@ def kinds(changes):
     return [change["kind"] for change in changes]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @COMMANDS
 @pytest.mark.parametrize(
     ("spare", "tolerations", "kind"),
@@ -58,18 +58,21 @@ def test_empty_nodes_come_before_new_ones_unless_they_are_reserved(ask, command,
     assert kinds(fixes(ask, command, cluster, web)[0]) == [kind]
 
 
+@pytest.mark.slow
 def test_nodes_that_are_set_up_need_no_fix(ask):
     cluster = [node("a1", "a"), node("b1", "b"), filler("a1"), filler("b1"), node("x", "a"), node("y", "b")]
     web = m.deployment("web", 4, m.pod_spec(1500, **m.zone_spread("web")))
     assert ask("gate -f r.json -c c.json --strict-caveats", c=cluster, r=[web])[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_a_smaller_request_comes_alone_and_before_preemption(ask, command):
     cluster = [node("a"), node("b"), filler("a", 3850)]
     assert kinds(fixes(ask, command, cluster, m.workload("DaemonSet", "agent", m.pod_spec(200)))[0]) == ["request"]
 
 
+@pytest.mark.slow
 @COMMANDS
 def test_no_node_is_added_to_an_unreachable_zone(ask, command):
     lost = [node(name, "c", taints=[UNREACHABLE]) for name in ("c1", "c2")]
@@ -104,7 +107,7 @@ def partly_started_jobs(mode, completions):
     return objects
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
@@ -114,6 +117,7 @@ def test_only_jobs_that_start_all_indexes_at_once_may_deadlock(command, mode, co
     assert (result(command, partly_started_jobs(mode, completions))["cause"]["code"] == "Deadlock") == is_deadlock
 
 
+@pytest.mark.slow
 def test_replacement_pods_do_not_make_an_empty_node_look_used(ask):
     web = m.pod_spec(1500, nodeName="a1", **m.zone_spread("web"))
     pods = [owned("web-0", web, "ReplicaSet", "web"), filler("a1", 100), filler("b1")]
@@ -128,6 +132,7 @@ def test_plan_copies_neither_a_replaced_pool_nor_an_unreachable_zone():
     assert [(node_type.name, node_type.zones) for node_type in catalog.shapes] == [("green", ("a", "b"))]
 
 
+@pytest.mark.slow
 def test_a_job_is_not_told_to_stop_its_own_pod(ask):
     _, report = ask("explain pod/x-1 -n " + m.NAMESPACE + " -c c.json", c=partly_started_jobs("NonIndexed", 2))
     assert {holder["owner"]: holder["isSibling"] for holder in report["holders"]} == {"Job/x": True, "Job/y": False}

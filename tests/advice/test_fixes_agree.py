@@ -38,6 +38,7 @@ def halted_rollout():
     return [web, new, old, *pods, limit_range(defaultRequest={"cpu": "100m"}), m.quota({"requests.cpu": "400m"})]
 
 
+@pytest.mark.slow
 def test_explain_asks_for_the_quota_that_completes_a_rollout():
     cluster = halted_rollout()
     report = run_with_fix("explain -A -o json", cluster).report
@@ -50,7 +51,7 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
     assert (rollout["updated"], rollout["old"]) == (2, 1)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("live", "manifest"),
@@ -84,7 +85,7 @@ KINDS = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("cpu", "fits"), [(200, True), (900_000, False)])
@@ -96,6 +97,7 @@ def test_object_that_is_deleted_and_applied_is_created_again(command, kind, cpu,
     assert command == "gate" or result.report["placed"] == fits
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("wave", ["0", "1"])
 def test_object_that_only_the_manifests_have_is_applied_and_then_deleted(kind, wave):
@@ -119,6 +121,7 @@ def test_recreated_quota_still_applies():
     assert not run_with_fix("simulate --delete shop/quota/team", [quota], [quota, m.pod("app", s.SPEC)]).passed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_request_below_the_default_comes_before_a_node(command):
     cluster = [limit_range(defaultRequest={"cpu": "3"}), s.pod("other")]
@@ -133,6 +136,7 @@ def test_misplaced_volume_is_traced_to_its_class():
     assert (cause["object"]["kind"], cause["field"], cause["recurs"]) == ("StorageClass", "volumeBindingMode", True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("class_field", "lacks_default"), [({}, True), ({"storageClassName": ""}, False)])
 def test_missing_default_class_is_the_cause(class_field, lacks_default):
     spec = {key: value for key, value in m.CLAIM_SPEC.items() if key != "storageClassName"} | class_field
@@ -144,6 +148,7 @@ def test_missing_default_class_is_the_cause(class_field, lacks_default):
     assert run_with_fix(f"simulate {STRICT}", [default, s.pod("other")], release).passed == lacks_default
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "too_large"), [(600_000, "cpu"), (600, "")])
 def test_quota_is_not_raised_for_a_pod_that_fits_no_node(cpu, too_large):
     refusal = f"exceeded quota: team, requested: requests.cpu={cpu}m, used: requests.cpu=0, limited: requests.cpu=400m"

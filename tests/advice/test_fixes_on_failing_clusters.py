@@ -17,6 +17,7 @@ def rolling(max_unavailable):
     }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("max_unavailable", [0, 1])
 def test_pod_that_no_event_requeues_is_retried(ask, max_unavailable):
     old = m.deployment("web", 2, m.pod_spec(100, **m.one_per_node("web")))
@@ -66,7 +67,7 @@ GROUPS = {
 }
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("flag", ["-f", "--patch"])
 @pytest.mark.parametrize(("cutoff", "cpu", "exit_code"), [(-20, 100, 0), (-12, 100, 1), (-20, 9000, 1)])
 def test_changed_autoscaler_flags_apply_once_its_pod_runs(ask, flag, cutoff, cpu, exit_code):

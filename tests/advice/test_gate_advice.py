@@ -21,7 +21,7 @@ def printed(command):
     return " ".join(cli.run(*command.split()).stdout.split())
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expectations", "workloads", "cause", "fix"),
     [
@@ -64,12 +64,14 @@ def test_spread_blocked_by_a_failed_zone_suggests_a_constraint_change(ask, field
     assert step in printed(GATE)
 
 
+@pytest.mark.slow
 def test_gate_without_manifests_prints_a_notice(ask):
     ask(GATE, s=scenario({"schedulable": "all"}), c=nodes(), m=deployment(0))
     assert "No manifests or changes" in printed(GATE)
     assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "unused"),
     [("-f other.json", True), ("-f ./m.json", False), ("t.json -f other.json", False)],
@@ -81,12 +83,13 @@ def test_manifests_that_no_scenario_uses_are_a_caveat(ask, arguments, unused):
     assert ("manifests-unused" in caveats(report["scenarios"][0]["simulation"])) is unused
 
 
+@pytest.mark.slow
 def test_max_surge_is_not_suggested_on_eks(ask):
     ask(GATE, s=scenario(UPGRADABLE), c=[*nodes(EKS), *FULL])
     assert "Next step: EKS has no maxSurge setting" in printed(GATE)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("unit", ["nodes", "zones"])
 def test_reported_simulate_flags_reproduce_the_survival_failure(ask, unit, mode):
@@ -99,6 +102,7 @@ def test_reported_simulate_flags_reproduce_the_survival_failure(ask, unit, mode)
     assert ("--fail-mode unreachable" in step) == (mode == "unreachable")
 
 
+@pytest.mark.slow
 def test_pod_pinned_to_a_failed_node_suggests_a_broader_selector(ask):
     pinned = running("a", template={"nodeSelector": {"kubernetes.io/hostname": "a"}})
     ask(GATE, s=scenario({"survives": {"nodes": 1}}), c=[*nodes(), *pinned])
@@ -111,6 +115,7 @@ def test_survival_passes_with_a_warning_if_a_bare_pod_is_lost(ask):
     assert printed(GATE).startswith("! 1 scenario passed, but no controller would replace default/bare")
 
 
+@pytest.mark.slow
 def test_pdb_fix_is_still_shown_when_bare_pods_also_block_the_drain(ask):
     others = [node(name, "zone-a") for name in "0123"]
     bare = [pod(f"bare-{name}", name) for name in "0123"]
@@ -130,12 +135,14 @@ def test_scenario_error_hint_appears_in_the_markdown_report(ask):
     assert "Write apiVersion: policy/v1." in Path("out.md").read_text()
 
 
+@pytest.mark.slow
 def test_blocking_pdb_has_a_next_step_when_the_pods_fit(ask):
     ask(GATE, s=scenario({"schedulable": "all"}, changes=[{"drain": "a"}]), c=[*nodes(), *PROTECTED])
     for command in (GATE, "simulate --drain a -c c.json"):
         assert "kubectl scale deployment web -n default --replicas=2" in printed(command)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "flags", "code"), [("web", "", 1), ("web", "--ignore-pending", 0), ("other", "", 0)])
 def test_default_gate_fails_while_a_pod_of_the_release_stays_pending(ask, name, flags, code):
     stuck = running([""], template={"containers": [container(cpu="99")]})

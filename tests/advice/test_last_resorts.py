@@ -38,7 +38,7 @@ def container(**fields):
     return {"name": "main", "image": "example.com/app:1", **fields}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("replicas", "request_"), [(1, "3500m"), (2, "3"), (3, "1750m")])
 def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, replicas, request_):
@@ -47,7 +47,7 @@ def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, repli
     assert written_values(fixes["request"]) == [request_]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 def test_request_is_not_cut_to_less_than_a_third(command):
     fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(4, 5000)]))
@@ -55,7 +55,7 @@ def test_request_is_not_cut_to_less_than_a_third(command):
     assert list(fixes) == ["new-node"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 def test_two_requests_are_lowered_together(command):
     resources = {"requests": {"cpu": "5", "memory": "20Gi"}}
@@ -75,7 +75,7 @@ def test_request_that_defaults_to_a_limit_is_set(command):
     assert written_values(fixes["request"]) == [{"cpu": "2"}]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("cpu", "agent_cpu", "node_cpu"), [(5000, 100, "8"), (7950, 100, "16"), (3950, 100, "8")])
 def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, agent_cpu, node_cpu):
@@ -101,7 +101,7 @@ def test_no_larger_node_is_made_up_if_none_could_exist(command, workload):
     assert "new-node" not in passing_fixes(Case(command, [node], [workload]))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[None], [9102]]), (90_000_000, [])])
 def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
@@ -125,7 +125,7 @@ def one_per_zone(replicas):
     return web(replicas, affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("nodes", "kind"), [("a1 a2 b1", "affinity-relax"), ("a1 b1", "affinity-drop")])
 def test_zonal_anti_affinity_is_weakened_as_little_as_works(command, nodes, kind):
@@ -136,6 +136,7 @@ def test_zonal_anti_affinity_is_weakened_as_little_as_works(command, nodes, kind
     assert list(fixes)[-1] == kind
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     cluster = [m.node(name, name[0]) for name in ("a1", "a2", "a3", "b1")]
@@ -147,6 +148,7 @@ def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
 
 
+@pytest.mark.slow
 def test_one_of_two_affinity_terms_that_no_pod_matches_together_is_made_preferred():
     terms = [{"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME} for name in ("api", "db")]
     release = [web(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}})]
@@ -161,7 +163,7 @@ def disk_in_zone(zone, claim_name="data", volume_name="disk"):
     return [m.storage_class(), claim, patched(m.zonal_volume(claim, zone), metadata={"name": volume_name})]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
     cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("a")]
@@ -170,7 +172,7 @@ def test_selector_gives_way_to_the_zone_of_a_bound_volume(command):
     assert list(passing_fixes(Case(command, cluster, release))) == ["selector-drop"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     cluster = [m.node("a1"), m.node("b1", "b"), *disk_in_zone("b")]
@@ -180,7 +182,7 @@ def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 def test_larger_nodes_go_to_all_zones_of_a_spread(command):
     release = [web(2, 20_000, **m.zone_spread("web"))]
@@ -190,6 +192,7 @@ def test_larger_nodes_go_to_all_zones_of_a_spread(command):
     assert [change["entry"]["add-node"]["like"] for change in fixes["new-node"]["changes"]] == ["a1", "b1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("label", "kinds"),
     [({"team": "instance-types"}, {"request", "new-node"}), ({"karpenter.azure.com/sku-cpu": "4"}, {"request"})],
@@ -201,6 +204,7 @@ def test_larger_node_is_the_alternative_to_a_small_cut_unless_the_pod_selects_a_
     assert case.report()["blocked"][0]["cause"]["alternative"] == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("zones", "sources"), [("aa", ["a1"]), ("ab", ["a1", "b1"])])
 def test_larger_nodes_go_to_the_zones_of_a_stateful_sets_volumes(zones, sources):
     cluster = [m.node("a1"), m.node("b1", "b"), m.storage_class()]

@@ -147,6 +147,7 @@ def deleted_claims(report):
     return [obj["name"] for note in report["findings"] if note["code"] == "volume-deleted" for obj in note["objects"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scale", "delete", "release", "hook", "drain"])
 def test_report_names_the_volume_that_the_users_change_deletes(name):
     healthy = own_change(name, False).run("--strict-caveats")
@@ -172,6 +173,7 @@ def test_old_snapshot_cannot_rule_out_a_loss(release, expected):
     assert deleted_claims(report) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "metadata", "is_printed"),
     [("drain a1", {}, True), ("drain a1", TERMINATING, False), ("explain node/a1", {}, False)],

@@ -282,7 +282,6 @@ def _unschedulable_cases(seeds):
 
 
 @pytest.mark.slow
-@pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(6))
 def test_no_single_change_is_cheaper_than_the_suggested_fix(part):
     asked = 0
@@ -296,7 +295,7 @@ def test_no_single_change_is_cheaper_than_the_suggested_fix(part):
     assert asked > 15
 
 
-@pytest.mark.sampled("part")
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(3))
 def test_no_pair_of_changes_is_cheaper_than_the_suggested_fix(part):
     tried = 0
@@ -323,7 +322,6 @@ def _patches_overlap(*pair: CandidateStep) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
 def test_lowered_request_is_the_largest_that_fits(part, monkeypatch):
     """With one more millicore or Mi, the pod is unschedulable or takes over 90% of its node."""

@@ -81,7 +81,7 @@ def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason)
     assert changed_names(searched_fixes(Case(command, cluster, [release]))[:1]) == {"control"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(
     ("fields", "kinds"),
@@ -131,7 +131,7 @@ def test_waiting_is_no_fix_for_a_pod_that_is_stuck_terminating():
     assert ["wait"] not in [fix["kinds"] for fix in searched_fixes(causes.CASES["StuckTerminating"])]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_quota_that_refuses_a_surge_pod_is_raised_before_the_strategy_changes(command):
     cluster = [s.node("a1"), *app("web", "a1", "a1"), m.quota({"requests.cpu": "1"})]

@@ -84,7 +84,7 @@ WRONG_MANIFESTS = {
 }
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("manifest", "expected"), WRONG_MANIFESTS.values(), ids=WRONG_MANIFESTS)
 def test_wrong_manifest_gets_the_edits_that_pass(command, manifest, expected):
@@ -98,6 +98,7 @@ REPEATED_ENTRIES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fields", "expected"), REPEATED_ENTRIES.values(), ids=REPEATED_ENTRIES)
 def test_repeated_entry_is_removed_only_if_it_has_no_effect(fields, expected):
     release = [labeled(web(**container(**fields)), {"app.kubernetes.io/managed-by": "Helm"})]
@@ -108,6 +109,7 @@ def test_repeated_entry_is_removed_only_if_it_has_no_effect(fields, expected):
     assert list(map(edits, report["fixes"])) == expected
 
 
+@pytest.mark.slow
 @commands
 def test_invalid_bare_pod_is_edited(command):
     case = Case(command, NODES, [m.pod("solo", m.pod_spec(100, restartPolicy="never"))])
@@ -126,6 +128,7 @@ def test_misspelled_namespace_is_not_created():
     assert (report["verdict"], report["fixes"], report["blocked"][0]["cause"]["commands"]) == ("no", [], [])
 
 
+@pytest.mark.slow
 def test_edit_that_blocks_a_drain_is_not_the_first_fix():
     pdb = m.pdb("web", minAvailable=1, maxUnavailable=0)
 
@@ -134,7 +137,7 @@ def test_edit_that_blocks_a_drain_is_not_the_first_fix():
     assert edits(fixes[0]) == [("maxUnavailable", None)]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("replicas", "kinds"), [(1, ["edit"]), (3, ["edit", "new-node"])])
 def test_missing_namespace_is_created_with_the_nodes_that_its_pods_need(command, replicas, kinds):
@@ -146,7 +149,7 @@ def test_missing_namespace_is_created_with_the_nodes_that_its_pods_need(command,
     assert fix["changes"][0]["commands"] == ["kubectl create namespace shop"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("other_os", "kinds"), [("windows", [["edit", "toleration"]]), ("linux", [])])
 def test_operating_system_is_selected_only_if_the_pods_then_fit(command, other_os, kinds):
@@ -158,6 +161,7 @@ def test_operating_system_is_selected_only_if_the_pods_then_fit(command, other_o
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "fix_count"), [(100, 1), (90_001, 0)])
 def test_daemon_set_tolerates_a_taint_only_if_its_pods_then_fit(cpu, fix_count):
     release = [m.workload("DaemonSet", "agent", m.pod_spec(cpu))]
@@ -176,6 +180,7 @@ def test_narrower_toleration_keeps_the_tainted_nodes_that_the_pods_use():
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("strategy", "is_outage"), [("RollingUpdate", False), ("Recreate", True)])
 def test_edit_that_stops_all_pods_says_so_first(strategy, is_outage):
     workload = app("web", "a1", pod=EVERY_TAINT, strategy={"type": strategy})
@@ -185,6 +190,7 @@ def test_edit_that_stops_all_pods_says_so_first(strategy, is_outage):
     assert fix["text"].startswith("At the cost of an outage") is is_outage
 
 
+@pytest.mark.slow
 def test_pod_that_returns_to_the_only_node_also_gets_another_node():
     (fix,) = passing_fixes(Case("drain a1", [m.node("a1"), *app("web", "a1", pod=EVERY_TAINT)]))
 
@@ -199,12 +205,14 @@ def test_pod_that_is_never_evicted_survives_with_the_default_tolerations():
     assert edits(fix) == [("0", None)]
 
 
+@pytest.mark.slow
 def test_maximum_of_an_hpa_is_raised_for_growth():
     (fix,) = passing_fixes(Case("capacity", [*NODES, *app("web", "a1", "b1"), hpa(1, 2)]))
 
     assert edits(fix) == [("maxReplicas", 3)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("selector", "fix_count"), [({}, 1), ({m.ZONE: "b"}, 0)])
 def test_pod_joins_the_user_of_its_volume_only_if_it_can(selector, fix_count):
     cluster = check_cases.CASES["multi-attach"]["other node"][1].files["cluster"]
@@ -215,7 +223,7 @@ def test_pod_joins_the_user_of_its_volume_only_if_it_can(selector, fix_count):
     assert [edits(fix)[0][0] for fix in fixes] == ["affinity"] * fix_count
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cause", "field"),
     [
@@ -244,6 +252,7 @@ def test_pod_that_bypasses_the_scheduler_selects_its_node_only_if_it_may_run_the
     assert [edits(fix)[0] for fix in fixes] == [("nodeName", None)] * fix_count
 
 
+@pytest.mark.slow
 def test_fix_for_a_pending_autoscaler_claims_nothing_about_the_pods_that_wait_for_it():
     autoscaler = m.pod_spec(600, image="registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1")
     cluster = [s.node("a1"), s.pod("filler", spec=m.pod_spec(3500))]
@@ -276,7 +285,7 @@ NARROW_POOLS = {
 }
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("requirement", "workload", "expected"), NARROW_POOLS.values(), ids=NARROW_POOLS)
 def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(command, requirement, workload, expected):
@@ -285,6 +294,7 @@ def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(comma
     assert [edits(fix) for fix in fixes if fix["changes"][0]["object"]["kind"] == "NodePool"] == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "is_editable"), [("general-purpose", False), ("general", True)])
 def test_built_in_node_pool_is_never_patched(name, is_editable):
     node_class = {"group": "eks.amazonaws.com", "kind": "NodeClass", "name": "default"}
@@ -302,7 +312,7 @@ def open_doubts(report):
     return [finding["code"] for finding in report["findings"] if finding["weight"] == "unknown"]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [
@@ -327,6 +337,7 @@ def test_fix_for_a_doubt_removes_it(code):
     assert set(open_doubts(after)) <= set(open_doubts(report)) - {code}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 @pytest.mark.parametrize(("amount", "expected"), [("512m", [[("memory", "512Mi")]]), ("51200m", []), ("512Mi", [])])
 def test_unit_is_corrected_only_if_the_pod_then_fits(command, amount, expected):

@@ -44,17 +44,20 @@ def test_advice_names_each_exceeded_limit(ask, command, kind):
     assert run(ask, command, HARD | NEEDED | {"requests.memory": "1535Mi"}, kind)[0] == 1
 
 
+@pytest.mark.slow
 def test_capacity_headline_names_the_quota(ask):
     _, text = run(ask, COMMANDS[2], HARD)
     assert text.startswith("✗ Only 2 more replicas of default/web fit, not 6: ResourceQuota default/team")
 
 
+@pytest.mark.slow
 def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):
     code, text = run(ask, COMMANDS[0], {"limits.ephemeral-storage": "1Gi", "limits.cpu": "100"})
     assert code == 1
     assert "raise" not in text.lower()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("wrong_cpu", [600_000, 9000])
 def test_quota_is_not_raised_for_a_request_that_the_fix_takes_back(in_tmp_path, command, wrong_cpu):

@@ -85,6 +85,7 @@ def test_a_pdb_and_missing_capacity_are_fixed_together(ask):
     assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["new-node", "scale-up"])]
 
 
+@pytest.mark.slow
 def test_a_quota_is_raised_as_far_as_the_whole_rollout_needs(ask):
     quota = manifest("v1", "ResourceQuota", "team", hard={"requests.cpu": "3"})
     release = [deployment(3, cpu="2")]
@@ -95,18 +96,21 @@ def test_a_quota_is_raised_as_far_as_the_whole_rollout_needs(ask):
     assert ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota])[0] == 0
 
 
+@pytest.mark.slow
 def test_a_fix_names_the_workloads_that_it_does_not_help(ask):
     release = [deployment(3, "small", cpu="1"), deployment(1, "huge", cpu="64")]
     _, report = ask("simulate -f r.json -c c.json", c=FULL, r=release)
     assert [(remedy["complete"], remedy["remaining"]) for remedy in remedies(report)] == [(False, ["Deployment/huge"])]
 
 
+@pytest.mark.slow
 def test_a_misspelled_selector_is_corrected_instead_of_adding_nodes(ask):
     release = [deployment(1, "api", cpu="100m", pod={"nodeSelector": {POOL: "general-purpse"}})]
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(name="general-purpose"), *FULL[3:]], r=release)
     assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["typo"])
 
 
+@pytest.mark.slow
 def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
     urgent = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}, "value": 9}
     release = [deployment(1, "api", cpu="1", pod={"priorityClassName": "high"})]
@@ -120,6 +124,7 @@ def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
     assert (remedies(report)[0]["complete"], len(added_nodes(remedies(report)[0]))) == (True, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pod", [{"nodeSelector": {"disk": "none"}}, {"containers": [container(cpu="99")]}])
 def test_no_surge_is_not_suggested_for_a_rollout_that_it_leaves_stuck(ask, pod):
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(), *apps({"web": "1"})], r=[deployment(3, pod=pod)])
@@ -163,6 +168,7 @@ def test_the_same_correction_of_several_workloads_is_one_change(ask):
     assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["typo"])
 
 
+@pytest.mark.slow
 def test_a_rollout_that_lacks_only_its_surge_is_not_given_a_node_first(ask):
     cluster = [*pool(), *apps({"web": "3"})]
     _, report = ask("simulate -f r.json -c c.json", c=cluster, r=[deployment(3, cpu="3100m")])
@@ -189,6 +195,7 @@ def test_a_pod_without_a_controller_keeps_a_drain_fix_incomplete(ask):
     assert [remedy["complete"] for remedy in remedies(report)] == [False]
 
 
+@pytest.mark.slow
 def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):
     code, report = ask("plan r.json -c c.json", c=FULL, r=[deployment(2, "new", cpu="3")])
     assert code == 0
@@ -196,7 +203,7 @@ def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):
     assert sum(added["count"] for added in report["nodes"]) == 2
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("flags", "lost"), [("", ["zone", "node"]), ("--survive nodes=1", [])])
 def test_shrink_names_the_failures_that_are_no_longer_survived(ask, flags, lost):
     _, report = ask(f"plan --shrink -c c.json {flags}", c=[*pool("abcd"), *apps({"web": "1500m"}, "abcd")])

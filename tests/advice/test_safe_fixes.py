@@ -49,7 +49,7 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     return [workload, *pods]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "taint",
     [
@@ -74,6 +74,7 @@ def test_disruptive_fixes_need_the_suggest_flag_and_come_last(fixes, taint):
     assert all(fix["risk"] == "disruptive" and fix["consequence"] for fix in others)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "candidate", "expected"),
     [
@@ -126,6 +127,7 @@ def test_similar_but_distinct_label_value_is_not_treated_as_a_typo(name, other):
     assert closest_name(name, [other]) is None
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "key",
     [
@@ -142,7 +144,7 @@ def test_provider_managed_node_label_is_never_edited(fixes, key):
     ]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
@@ -150,12 +152,14 @@ def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
     assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general (4 cpu, 15.3Gi)", 0)
 
 
+@pytest.mark.slow
 def test_quota_that_blocks_other_replicas_is_reported(fixes):
     cluster = [node("a", cordoned=True), m.quota({"pods": "1"})]
     fix = fixes("simulate", cluster, m.deployment("web", 3, m.pod_spec(100)))[0]
     assert "leaves 2 replicas waiting for ResourceQuota shop/team" in fix["consequence"]
 
 
+@pytest.mark.slow
 def test_template_change_includes_the_strategy_that_its_rollout_needs(fixes):
     cluster = [m.node("a", cpu=3200), *deployed("web", 1100, "a", "a", "")]
     fix = fixes("explain pod/web-2 -n shop", cluster)[-1]
@@ -169,6 +173,7 @@ def test_request_that_fits_only_one_replica_is_not_suggested(fixes):
     assert not any("request" in text for text in texts(suggestions))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     cluster = [m.node("a"), *deployed("web", 2000, "a", "a")]
@@ -179,6 +184,7 @@ def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "offered"), [(1, True), (2, False)])
 def test_no_fix_violates_a_pdb(fixes, minimum, offered):
     cluster = [
@@ -193,6 +199,7 @@ def test_no_fix_violates_a_pdb(fixes, minimum, offered):
     assert kinds - {"new-node", "request"} == ({"move", "scale-down", "priority"} if offered else set())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("metadata", "place", "commands"),
     [
@@ -230,6 +237,7 @@ def test_fix_names_the_helm_release_argo_app_or_operator_to_change(fixes, metada
     assert (fix["changeIn"], len(fix["commands"])) == (place, commands)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "rule", "expected"),
     [
@@ -252,7 +260,7 @@ def test_autoscaled_deployment_is_scaled_through_its_hpa(fixes):
     assert texts(fixes("drain a", cluster)) == ["Raise minReplicas of HorizontalPodAutoscaler shop/web to 2"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "rule", "maximum", "expected"),
     [
@@ -279,6 +287,7 @@ def test_pdb_is_loosened_only_with_a_second_replica(fixes, nodes, rule, maximum,
     assert remedy["complete"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "nodes", "is_unknown"), [(1, "a", True), (2, "a", False), (1, "ab", False)])
 def test_drain_that_needs_replicas_above_the_hpa_minimum_is_unknown(fixes, minimum, nodes, is_unknown):
     spec = {"scaleTargetRef": {"kind": "Deployment", "name": "web"}, "minReplicas": minimum, "maxReplicas": 5}
@@ -288,7 +297,7 @@ def test_drain_that_needs_replicas_above_the_hpa_minimum_is_unknown(fixes, minim
     assert ("replicas-may-fall" in json.dumps(report["cluster"]["caveats"])) == is_unknown
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("others", "minimum", "expected"),
     [
@@ -311,7 +320,7 @@ def test_second_replica_that_can_never_run_is_not_suggested(fixes):
     assert cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"] == []
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("zone", "is_offered"), [("0", False), ("westeurope-2", True)])
 def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     nodes = [m.node("a", "westeurope-1"), m.node("system", zone, tainted=True)]
@@ -322,6 +331,7 @@ def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     assert any(change["kind"] == "new-node" for remedy in remedies for change in remedy["changes"]) == is_offered
 
 
+@pytest.mark.slow
 def test_simulated_manifest_is_patched_in_its_file(fixes):
     fix, _larger_node = fixes("simulate", [m.node("a")], m.deployment("web", 1, m.pod_spec(4200)))
     assert [command.split()[:5] for command in fix["commands"]] == [["kubectl", "patch", "--local", "-f", "new.json"]]
@@ -347,6 +357,7 @@ def test_misspelled_priority_class_suggests_the_correct_name(tmp_path):
     assert fix.text == "Change priorityClassName from urgnt to urgent"
 
 
+@pytest.mark.slow
 def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     web = deployed("web", 1100, "a", "a", "")
     web[0]["spec"]["strategy"] = {"type": "Recreate"}
@@ -391,7 +402,7 @@ def with_gpu(item):
 ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.ZONE))
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "spec", "step"),
@@ -412,6 +423,7 @@ def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster
     assert step in output.partition("Next step:")[2]
 
 
+@pytest.mark.slow
 def test_node_that_is_out_of_service_is_replaced(shown, remedies):
     cluster = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])]
     new = m.pod("p", m.pod_spec(100))
@@ -427,12 +439,14 @@ def test_freeing_a_gpu_follows_the_verified_gpu_node(shown):
     assert f"Or free 1 {GPU} on a: ask the owner of default/busy" in output
 
 
+@pytest.mark.slow
 def test_drain_of_a_pool_has_a_remedy_for_pods_without_a_node_selector(remedies):
     nodes = [node(name, labels={"pool": name[:3]}) for name in ("old1", "old2", "new1")]
     cluster = [*nodes, *deployed("web", 3000, "old1", "old2", "new1")]
     assert remedies("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new (4 cpu, 8Gi)"])
 
 
+@pytest.mark.slow
 def test_no_node_is_added_in_an_evacuated_zone(fixes):
     cluster = [m.node("a1"), m.node("a2"), m.node("b1", "b"), *deployed("web", 4000, "a1", "a2", "b1")]
     assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general (4 cpu, 15.3Gi) in zone b"]
@@ -443,6 +457,7 @@ def owned_by_operator(obj):
     return obj | {"metadata": obj["metadata"] | {"ownerReferences": [owner]}}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("pdbs", "step"),
     [
@@ -462,7 +477,7 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
     assert "tested for one pod" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifests", "count"),
     [([m.deployment("web", 300, m.pod_spec(4000))], 300), ([pod(name, cpu="4") for name in "xyz"], 3)],
@@ -474,6 +489,7 @@ def test_simulate_adds_nodes_for_all_pods(remedies, manifests, count):
     ]
 
 
+@pytest.mark.slow
 def test_free_cpu_range_covers_only_eligible_nodes(shown):
     cluster = [m.node("a"), m.node("b", tainted=True), pod("x", "a", cpu="3"), pod("y", "b", cpu="1")]
     assert "requests 4, 1 free b Untolerated" in shown("explain", cluster, pod("p", cpu="4"))

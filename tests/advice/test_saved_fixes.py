@@ -44,7 +44,7 @@ def with_changes(ask, command, entries, **files):
     return ask(f"{command} --changes changes.yaml", **files)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("cluster", "release", "file"), [([QUOTA], [], None), ([], [QUOTA], "r.json"), ([QUOTA], [QUOTA, HOOK], "r.json")]
@@ -57,11 +57,13 @@ def test_quota_is_raised_where_it_is_defined(ask, command, cluster, release, fil
     assert fix["helps"] == [{"kind": "Deployment", "namespace": "shop", "name": "web"}]
 
 
+@pytest.mark.slow
 def test_patch_of_a_single_manifest_has_a_local_command(ask):
     (change,) = first_fix(ask, "simulate -c c.json -f r.json", c=NODES, r=TYPO)["changes"]
     assert change["commands"][0].startswith("kubectl patch --local -f r.json ")
 
 
+@pytest.mark.slow
 def test_fix_for_a_pdb_of_the_release_changes_the_release(ask):
     cluster = [*pool(), *apps({"web": "100m"}, on="a")]
     release = [obj for obj in cluster if obj["kind"] == "Deployment"] + [PDB]
@@ -69,7 +71,7 @@ def test_fix_for_a_pdb_of_the_release_changes_the_release(ask):
     assert {change["file"] for change in fix["changes"]} == {"r.json"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("question", ["simulate --remove-node a", "drain a"])
 def test_new_nodes_can_copy_a_node_that_the_question_removes(ask, question):
     fix = first_fix(ask, f"{question} -c c.json", c=FULL)
@@ -84,6 +86,7 @@ def test_higher_pool_limit_comes_with_counting_the_new_nodes(ask, autoscaler, ki
     assert {key for change in fix["changes"] for key in change["entry"]} == {kind, "autoscale"}
 
 
+@pytest.mark.slow
 def test_fix_for_a_stateful_set_deletes_its_pending_pod(ask):
     spec = TYPO["spec"]["template"]["spec"]
     stateful_set = m.stateful_set("db", 1, spec)
@@ -114,6 +117,7 @@ def test_fix_that_helps_no_blocked_workload_is_not_shown(ask):
     assert (code, report["fixes"], report["remedies"]) == (1, [], [])
 
 
+@pytest.mark.slow
 def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     ask("simulate -c c.json -f r.json", c=NODES, r=TYPO)
     step = ChangeStep(FixKind.UNCORDON, "Uncordon", changes=(kschedctl.Cordon("missing"),))
@@ -125,6 +129,7 @@ def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     assert report.fixes[0].proof == "passes"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate -f r.json", "gate -f r.json", "explain r.json"])
 def test_no_fixes_keeps_the_verdict(ask, command):
     _, report = ask(f"{command} -c c.json", c=NODES, r=TYPO)
@@ -133,6 +138,7 @@ def test_no_fixes_keeps_the_verdict(ask, command):
     assert ('"kind": "typo"' in json.dumps(report), '"kind": "typo"' in json.dumps(plain)) == (True, False)
 
 
+@pytest.mark.slow
 def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
     ask("simulate -c c.json -f r.json", c=NODES, r=TYPO)
     events = []
@@ -147,7 +153,7 @@ def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
     assert events[events.index("search") - 1].startswith("The answer is no")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate -f", "capacity", "drain a1 -f"])
 @pytest.mark.parametrize("cluster", [[], s.deployment("web", 0)], ids=["new", "updated"])
 def test_every_command_patches_the_manifest(ask, command, cluster):
@@ -208,6 +214,7 @@ def test_bad_entry_is_an_error_with_file_line_and_field(ask, entry, field):
     assert ("line 2" in error or ":2" in error, field in error, "internal" in error) == (True, True, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 0), ("--scale shop/deploy/x=1", 2)]
 )
@@ -237,7 +244,7 @@ def test_changes_file_is_something_to_compare(ask):
     assert report["changes"] == ["cordon a1"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain r.json", "preempt r.json", f"plan r.json --catalogue {CATALOGUE}"])
 def test_single_pod_commands_and_plan_save_a_fix(ask, command):
     release = TYPO if "plan" not in command else m.deployment("web", 3, m.pod_spec(3000))
@@ -252,6 +259,7 @@ def test_capacity_saves_the_nodes_that_reach_its_target(ask):
     assert sum(change["entry"]["add-node"]["count"] for change in fix["changes"]) == 3
 
 
+@pytest.mark.slow
 def test_list_has_one_fix_for_all_items(ask):
     other = m.deployment("api", 1, m.pod_spec(100, nodeSelector={"pol": "general"}))
     fix = first_fix(ask, "explain r.json -c c.json", c=NODES, r=[TYPO, other])
@@ -272,6 +280,7 @@ def test_gate_has_one_fix_for_all_scenarios(ask):
     first_fix(ask, "gate s.json t.json -c c.json", c=[*FULL, *apps({"web": "1m"}, "a"), PDB], **files)
 
 
+@pytest.mark.slow
 def test_pods_that_a_flag_displaces_do_not_take_the_nodes_of_a_fix(ask):
     cluster = [*pool("abc"), *apps({"web": "1500m", "api": "1500m"}), m.pod("large", m.pod_spec(3500))]
     first_fix(ask, "explain pod/large -n shop -c c.json --remove-node a", c=cluster)
@@ -283,6 +292,7 @@ def test_file_can_copy_a_node_that_a_flag_of_explain_removes(ask):
     assert with_changes(ask, command, entries, c=NODES[:1], r=m.pod("web", m.pod_spec(100)))[0] == 0
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "code"), [(8, 0), ("5", 1), ("x", 2), (-1, 2)])
 def test_added_node_can_have_other_allocatable_amounts(in_tmp_path, cpu, code):
     changes = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}

@@ -60,6 +60,7 @@ def shown(text, *operations, file="web.yaml"):
     return [line for edit in action(text, *operations, file=file).edits for line in (edit.location, *edit_lines(edit))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("patch", PATCHES)
 @pytest.mark.parametrize("syntax", ["block", "json"])
 def test_printed_edit_has_the_effect_of_the_patch(syntax, patch):
@@ -114,6 +115,7 @@ def test_value_of_an_anchor_gets_a_warning(selector, is_shared):
     assert any("anchor" in sentence for sentence in action(text, SET_DISK).price) is is_shared
 
 
+@pytest.mark.slow
 def test_view_shows_the_edit_without_the_manifest():
     Path("report.json").write_text(Case("gate", [m.node("a1")], [web(nodeSelector={"pool": "genral"})]).run().stdout)
     Path("release.json").unlink()

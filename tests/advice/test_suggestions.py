@@ -37,6 +37,7 @@ def _texts(objects, candidate):
     return [fix.text for fix in _suggested(objects, candidate, limits=FULL_LIMITS)]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "candidate", "expected"),
     [
@@ -148,6 +149,7 @@ def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
         assert suggest_fixes(loaded, candidate, decision) == []
 
 
+@pytest.mark.slow
 def test_fixes_keep_runtime_class():
     runtime = {
         "apiVersion": "node.k8s.io/v1",

@@ -39,6 +39,7 @@ def rollout_with_one_disk(command, replicas=1, annotations=None):
     return Case(command, cluster, [web(replicas, 3000, volumes=volumes, image="example.com/app:2")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 def test_recreate_is_tested_and_names_its_outage_first(command):
     fixes, screen = fixes_and_screen(rollout_with_one_disk(command))
@@ -49,12 +50,14 @@ def test_recreate_is_tested_and_names_its_outage_first(command):
     assert "--allow-caveat" not in screen
 
 
+@pytest.mark.slow
 def test_recreate_is_not_advised_if_two_replicas_need_the_disk():
     _, screen = fixes_and_screen(rollout_with_one_disk("gate", replicas=2))
 
     assert "Recreate" not in screen
 
 
+@pytest.mark.slow
 def test_deployment_of_a_deploy_tool_keeps_its_strategy_type():
     fixes, _ = fixes_and_screen(rollout_with_one_disk("gate", annotations={"meta.helm.sh/release-name": "web"}))
 
@@ -62,6 +65,7 @@ def test_deployment_of_a_deploy_tool_keeps_its_strategy_type():
     assert fixes[0]["text"].startswith("At the cost of an outage")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "helps"), [(100, True), (9000, False)])
 def test_broken_replica_is_deleted_only_if_its_replacement_fits(cpu, helps):
     owner = m.stateful_set("web", 1, m.pod_spec(cpu, image="bad"))
@@ -78,6 +82,7 @@ def test_broken_replica_is_deleted_only_if_its_replacement_fits(cpu, helps):
     assert "--field-selector" not in screen  # the pod has a node
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("least_free", "requests"), [(60, ["60m"]), (10, []), (0, [])])
 def test_daemon_set_request_must_fit_its_fullest_node(least_free, requests):
     pods = [
@@ -91,6 +96,7 @@ def test_daemon_set_request_must_fit_its_fullest_node(least_free, requests):
     assert "Keep the" not in screen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cpu", "volumes", "helps"),
     [(2000, [], True), (9000, [], False), (2000, [{"name": "data", "hostPath": {"path": "/srv/data"}}], False)],
@@ -105,6 +111,7 @@ def test_node_name_is_removed_only_if_the_pods_can_run_elsewhere(cpu, volumes, h
     assert ("remove spec.nodename" in screen.lower()) is helps
 
 
+@pytest.mark.slow
 def test_node_name_becomes_a_selector_so_that_the_pvc_binds():
     release = [s.pvc("data"), m.deployment("web", 1, s.with_pvc("data") | {"nodeName": "a1"})]
 
@@ -113,6 +120,7 @@ def test_node_name_becomes_a_selector_so_that_the_pvc_binds():
     assert (fixes[0]["proof"], written_values(fixes[0])) == ("passes", [{m.HOSTNAME: "a1"}])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("strategy", "helps"), [("RollingUpdate", True), ("Recreate", False)])
 def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     workload = app("web", "a1", strategy={"type": strategy})
@@ -123,6 +131,7 @@ def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     assert ("2 replicas" in screen or "second replica" in screen) is helps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "expectation",
     [
@@ -140,6 +149,7 @@ def test_placement_is_changed_only_if_the_expected_nodes_take_the_pods(expectati
     assert "Make sure that" not in screen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("agent_cpu", "kinds"), [(100, [["node-agent"]]), (9000, [])])
 def test_repair_of_a_node_agent_is_a_fix_only_if_the_agent_then_runs(command, agent_cpu, kinds):
@@ -169,6 +179,7 @@ def test_out_of_service_taint_is_a_fix_only_if_the_released_pod_gets_a_node(sele
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "passes"), [(4000, True), (100, False)])
 def test_force_is_offered_only_if_the_drain_then_succeeds(cpu, passes):
     cluster = [m.node("a1"), m.node("a2", cpu=cpu), s.pod("debug"), *app("web", "a1")]
@@ -220,6 +231,7 @@ def test_since_names_the_image_that_cannot_be_pulled():
     assert "example.com/app:1" in [setting["before"] for setting in cause["settings"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize(
     ("workload", "kind"), [(web(cpu=6000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
@@ -231,6 +243,7 @@ def test_last_resort_is_tested_and_conditional(command, workload, kind):
     assert fix["text"].startswith("If ")
 
 
+@pytest.mark.slow
 def test_last_resort_is_left_out_beside_a_safer_fix():
     fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), *app("web", "a1")], [web(cpu=6000)]))
 
@@ -238,6 +251,7 @@ def test_last_resort_is_left_out_beside_a_safer_fix():
     assert all("request" not in fix["kinds"] for fix in fixes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "proofs"), [("Deployment", ["passes"]), ("DaemonSet", [])])
 def test_host_network_is_removed_except_from_a_node_agent(kind, proofs):
     namespace = labeled(m.manifest("v1", "Namespace", m.NAMESPACE), {"pod-security.kubernetes.io/enforce": "baseline"})
@@ -248,6 +262,7 @@ def test_host_network_is_removed_except_from_a_node_agent(kind, proofs):
     assert [fix["proof"] for fix in fixes] == proofs
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 def test_larger_pvc_passes_once_its_class_allows_expansion(command):
     storage_class = m.storage_class()
@@ -268,6 +283,7 @@ def test_only_node_is_drained_past_its_pdbs():
     assert report["passesWith"]["leavesPodsPending"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[False]]), (900_000, [])])
 def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, values):
     release = [annotated(job(cpu=cpu, suspend=True), {"argocd.argoproj.io/sync-wave": "-1"}), web()]
@@ -277,6 +293,7 @@ def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, value
     assert [written_values(fix) for fix in fixes if fix["kinds"] == ["edit"]] == values
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("manifest", "step"),
     [

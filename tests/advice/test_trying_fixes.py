@@ -61,7 +61,7 @@ def test_defaults_end_only_the_refusal_that_they_cover(resource, code):
     assert simulate([*objects, m.quota({"requests.cpu": "9"})], [fix]) == (1, True, [code])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", [{"type": "Recreate"}, {"rollingUpdate": {"maxUnavailable": 1}}])
 @pytest.mark.parametrize(("cpu", "fits"), [(3000, True), (5000, False)])
 def test_new_strategy_keeps_the_pending_pod_of_a_stuck_rollout(strategy, cpu, fits):
@@ -84,7 +84,7 @@ def waiting_stateful_set(reported_replicas=1, **pod_fields):
     return [db, s.pod("db-0", db, **({"on": ""} | pod_fields))]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", ["", "--delete pod/db-0"])
 @pytest.mark.parametrize(("cpu", "placed"), [(5000, 1), (10000, 2), (15000, 3)])
 def test_replicas_that_waited_for_a_fixed_one_are_tried(changes, cpu, placed):
@@ -133,6 +133,7 @@ def running_gateway(port=1883):
     return [deployment, replica_set, s.pod("gw-abc-1", replica_set)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("port", "risk"), [(1883, "trade-off"), (0, "safe")])
 def test_new_node_is_a_trade_off_if_a_host_port_moves(port, risk):
     remedies = run_with_fix("simulate -o json", running_gateway(port), [gateway(3100, port)]).report["remedies"]
@@ -141,6 +142,7 @@ def test_new_node_is_a_trade_off_if_a_host_port_moves(port, risk):
     ]
 
 
+@pytest.mark.slow
 def test_strategy_that_resumes_a_rollout_is_a_change():
     _, old_set, old_pod = running_gateway()
     deployment, new_set = s.deployment("gw", 1, gateway(3100)["spec"]["template"]["spec"])

@@ -31,6 +31,7 @@ def test_removed_volume_takes_its_mounts_along():
     ]
 
 
+@pytest.mark.slow
 def test_command_finds_a_live_volume_by_its_name():
     report = Case(f"explain deployment/web -n {m.NAMESPACE}", [*CLUSTER, mounting("upload")]).run().report
     words = shlex.split(report["fixes"][0]["changes"][0]["commands"][0])

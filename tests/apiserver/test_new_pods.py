@@ -68,7 +68,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "command",
@@ -85,7 +85,7 @@ def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     assert Case(strict, [*cluster, *healthy]).report()["verdict"] == "yes"
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES)
 def test_refused_pods_leave_the_nodes_to_others(rule):
     fields, refusing, _ = RULES[rule]
@@ -107,6 +107,7 @@ def test_handwritten_workload_runs_although_its_next_pod_is_refused():
     assert blockers(report) == {"pod-security", "drain-blocked"}
 
 
+@pytest.mark.slow
 def test_setting_the_image_back_is_no_fix_for_a_refusal():
     cluster = [*NODES, enforcing("restricted"), *app("web", "a1")]
     report = Case("gate", cluster, [web(image="example.com/app:2")]).run().report
@@ -170,7 +171,7 @@ def outcome_of(result):
     return result.metadata, result.spec, result.violations
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_reused_answers_equal_fresh_ones(seed):
     rng = random.Random(seed)
@@ -197,6 +198,7 @@ def test_cron_job_that_a_list_has_reduced_is_not_taken_to_lack_its_security_cont
     assert [blockers(case.report()) for case in cases] == [set(), {"pod-security"}]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("node_count", [3, 32])
 @pytest.mark.parametrize(
     ("expression", "verdict"), [("false", "no"), ("request.userInfo.extra.size() > 1", "unknown"), ("true", "yes")]

@@ -58,7 +58,7 @@ def gate(cluster, release, base=None):
     return open_findings(cluster, "gate", "-f", write_list("head.json", release), *options)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("metadata", "repeated", "unknown"),
     [
@@ -123,7 +123,7 @@ def test_flaw_of_the_base_revision_raises_no_doubt():
     assert gate([web(HELM)], [web(**REPEATED)], [web()]) == MAY_FAIL
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manager", "operation", "expected"),
     [

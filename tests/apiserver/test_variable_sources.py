@@ -59,7 +59,7 @@ def gate(live, source, *options):
 SWAPS = pytest.mark.parametrize(("old", "new"), [(NODE_NAME, VALUE), (VALUE, NODE_NAME), (NODE_NAME, CPU_LIMIT)])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @SWAPS
 def test_client_side_apply_removes_only_the_source_that_it_last_applied(old, new):
     assert gate(last_applied(None, web(old)), new) == REJECTED
@@ -109,6 +109,7 @@ def test_argo_cd_merges_unless_it_replaces(option, expected):
     assert findings(live, "gate", "-f", write_list("head.json", [head])) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "new"), [(NODE_NAME, {"value": ""}), (NODE_NAME, VALUE | {"valueFrom": None}), (VALUE, VALUE)]
 )

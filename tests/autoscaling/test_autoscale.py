@@ -55,7 +55,7 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -78,12 +78,13 @@ def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     assert "adds 2 nodes, shop/web would have 8 pods pending" in text
 
 
+@pytest.mark.slow
 def test_pod_that_fits_triggers_no_scale_up(ask, cluster):
     assert ask(SIMULATE, cluster=cluster(), web=web(1, 0))[1]["cluster"]["scaleUp"] is None
     assert summary(ask(f"{SIMULATE} --autoscale")[1]) == ("fits-now", 0)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(12))
     assert (code, summary(report)) == (1, ("does-not-fit", 1))
@@ -104,6 +105,7 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
 def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
@@ -113,12 +115,14 @@ def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, i
     }
 
 
+@pytest.mark.slow
 def test_higher_limit_is_not_suggested_if_no_node_would_help(ask, cluster):
     _, report = ask(SIMULATE, cluster=cluster(spare=0), web=web(2, nodeSelector={"pool": "gpu"}))
     assert summary(report) == ("does-not-fit", 0)
     assert not {"pool-limit", "autoscale"} & set(kinds(report["pending"][0]["suggestions"]))
 
 
+@pytest.mark.slow
 def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):
     node = m.node("n1")
     [pool] = karpenter([node], spare=None)
@@ -153,6 +157,7 @@ def test_unknown_scale_up_counts_in_a_gate_only_if_the_pod_matters(ask, expectat
     assert (report["verdict"] == "yes") != is_doubted
 
 
+@pytest.mark.slow
 def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=[m.node("n1")], web=web(8))
     assert code == 1
@@ -165,7 +170,7 @@ def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluste
     assert (code, report["placed"]) == (1, 219)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -173,7 +178,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -186,6 +191,7 @@ def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     assert "No scale-up" in zones["findings"][0]["message"]
 
 
+@pytest.mark.slow
 def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     objects = [*cluster(), m.priority_class("high", 1000)]
     _, report = ask(
@@ -195,7 +201,7 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -203,7 +209,7 @@ def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, clust
     assert ask("gate s.json", s=scenario, cluster=cluster(spare), web=web(8))[0] == code
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "github", "junit", "sarif"])
 def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     scenario = own("Scenario", expectations={"drainable": "na"})
@@ -215,6 +221,7 @@ def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     assert "--autoscale" in text.partition("Next step")[2]
 
 
+@pytest.mark.slow
 def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     sweep = own("Sweep", axes=[{"loseNodes": "*"}])
     line = "sweep s.json --jobs 1 --results results.jsonl --resume"
@@ -223,7 +230,7 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     assert ask(line, s=sweep)[0] == 1
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],
@@ -263,6 +270,7 @@ def test_autoscaler_adds_a_node_after_the_last_one_is_removed(ask, cluster):
     assert (code, summary(report)) == (0, ("fits-with-new-nodes", 1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate -f"])
 def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     node = m.node("n1")
@@ -271,6 +279,7 @@ def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     assert "scale-up-unknown" in [caveat["code"] for caveat in report["cluster"]["caveats"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minute", "is_overdue"), [("01", False), ("40", True)])
 def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, cluster, minute, is_overdue):
     pod = m.pod("old", m.pod_spec(1000))
@@ -281,6 +290,7 @@ def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, clus
     assert any("shop/old" in c.message and c.may_change_answer for c in caveats) == is_overdue
 
 
+@pytest.mark.slow
 def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     term = {"matchExpressions": [{"key": "approved", "operator": "Exists"}]}
     args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
@@ -298,6 +308,7 @@ def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     assert (code, summary(report)[1]) == (1, 1)
 
 
+@pytest.mark.slow
 def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
     axes = [{"loseNodes": "na"}, {"loseDomains": m.ZONE}]
     sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)
@@ -307,6 +318,7 @@ def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
     assert [trial["passed"] for trial in report["trials"]] == [False, True]
 
 
+@pytest.mark.slow
 def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, cluster):
     axes = [{"loseDomains": "kubernetes.io/hostname"}, {"loseDomains": m.ZONE}]
     sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)
@@ -316,7 +328,7 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
     assert [trial["passed"] for trial in report["trials"]] == [False, True, False, True]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("spare", "state"), [(3, "have to wait"), (0, "get stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))

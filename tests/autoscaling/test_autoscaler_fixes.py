@@ -26,7 +26,7 @@ def no_capacity(message):
     return s.event(CLAIM, "InsufficientCapacityError", message)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "record", "new", "is_unknown"),
     [
@@ -87,6 +87,7 @@ def test_applied_memory_overhead_takes_effect(ask, old, new, code):
     assert (exit_code, doubts(report)) == (code, set())
 
 
+@pytest.mark.slow
 def test_pods_that_were_pending_lose_no_margin(ask):
     pinned = s.pod("pinned", on="", spec=m.pod_spec(100, nodeSelector={"route": "partner"}))
     fixed = zonal_pool()
@@ -126,6 +127,7 @@ def test_higher_maximum_ends_the_recorded_refusal(ask, max_size, code):
     assert (exit_code, doubts(report)) == (code, set())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "expected"),
     [
@@ -179,6 +181,7 @@ def test_described_node_group_is_simulated_despite_a_refusal(ask, labels, is_ref
     assert ("node-template/label" in str(report)) == (not labels)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("declared", "code", "needs_tag"),
     [
@@ -201,6 +204,7 @@ def test_undeclared_storage_is_not_blamed_on_the_instance_type(ask, declared, co
     assert (exit_code, "node-template/resources/ephemeral-storage" in str(report)) == (code, needs_tag)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("is_preferred", "is_required"), [(True, False), (True, True), (False, True), (False, False)])
 def test_preference_is_named_if_it_alone_makes_karpenter_ignore_a_pod(ask, is_preferred, is_required):
     term = {"matchExpressions": [{"key": "karpenter.sh/nodepool", "operator": "DoesNotExist"}]}
@@ -214,6 +218,7 @@ def test_preference_is_named_if_it_alone_makes_karpenter_ignore_a_pod(ask, is_pr
     assert ("preferred node affinity" in str(report)) == (is_preferred and not is_required)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "code", "old_pods"), [("5", 0, 0), ("2", 1, 2)])
 def test_fix_lets_a_stalled_rollout_continue(ask, cpu, code, old_pods):
     deployment, new = s.deployment("web", 3, m.pod_spec(1500))

@@ -29,6 +29,7 @@ def test_node_claim_does_not_count_if_two_signs_show_that_its_zone_is_down(dead_
     assert (report["verdict"] == "no") == fails
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate --autoscale"])
 def test_first_fix_moves_the_launch_out_of_the_dead_zone(command):
     case = Case(command, zone_outage())
@@ -40,6 +41,7 @@ def test_first_fix_moves_the_launch_out_of_the_dead_zone(command):
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
 
 
+@pytest.mark.slow
 def test_step_that_leaves_another_failure_is_not_repeated():
     expectations = {"schedulable": "all", "survives": {"zones": 1}}
 
@@ -48,6 +50,7 @@ def test_step_that_leaves_another_failure_is_not_repeated():
     assert [change["object"]["kind"] for change in report["fixes"][0]["changes"]].count("NodeClaim") == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("zone", "fails"), [("eu-west-1a", False), ("eu-west-1b", True)])
 def test_cluster_autoscaler_grows_no_group_in_a_dead_zone(zone, fails):
     release = [m.pod("new", m.pod_spec(3000, nodeSelector={m.ZONE: zone}))]
@@ -57,6 +60,7 @@ def test_cluster_autoscaler_grows_no_group_in_a_dead_zone(zone, fails):
     assert (report["verdict"] == "no") == fails
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate", "simulate --autoscale"])
 def test_group_in_backoff_shows_its_error_and_gets_no_node_by_hand(command):
     report = Case(command, group_in_backoff()).run().report
@@ -119,6 +123,7 @@ def test_described_gke_pool_keeps_the_backoff_of_each_zone(pool, zones_in_backof
     assert (report["verdict"] == "no") == fails
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("change_age", "is_doubted"), [(1, False), (9, True)])
 def test_refusal_does_not_outlast_the_limits_that_it_blames(change_age, is_doubted):
     nodes = [s.node("a1")]
@@ -153,6 +158,7 @@ def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
     assert "autoscaler-not-modeled" in doubts(Case("explain --autoscale", cluster).report())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("status", "exit_code"), [("Backoff", 2), ("NoActivity", 0)])
 def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
     write_list("cluster.json", group_in_backoff(status))
@@ -162,6 +168,7 @@ def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
     assert ("in backoff" in run.stderr) is (status == "Backoff")
 
 
+@pytest.mark.slow
 def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
     shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b", "eu-west-1c"]}]
     catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}

@@ -25,6 +25,7 @@ def advice_of(case):
     return cause_of(case)["nextStep"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("labels", [{}, ROLE, {"kubernetes.io/role": "master"}])
 def test_idle_node_is_uncordoned_unless_it_is_the_control_plane(labels):
     idle = labeled(patched(B1, spec=CORDONED), labels)
@@ -33,6 +34,7 @@ def test_idle_node_is_uncordoned_unless_it_is_the_control_plane(labels):
     assert ("b1" in advice_of(case)) is (not labels)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("selector", [{}, ROLE])
 def test_control_plane_node_is_copied_only_for_a_pod_that_selects_it(selector):
     case = ask("simulate", [web(nodeSelector=selector)], app("root", "a1", "b1", cpu=3700), [labeled(A1, ROLE), B1])
@@ -69,6 +71,7 @@ def test_existing_class_is_offered_only_if_there_is_one(classes):
     assert ("existing class" in advice_of(ask("explain", [web(**MOUNT)], [claim, *classes]))) is bool(classes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_tainted", [True, False])
 def test_emptiest_domain_needs_capacity_only_if_it_is_full(is_tainted):
     third = s.node("c1", zone="eu-west-1c", tainted=is_tainted)

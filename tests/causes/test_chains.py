@@ -79,6 +79,7 @@ def test_other_commands_find_the_same_root(name, command):
     assert_follows(name, command)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", c.TWINS)
 def test_healthy_workload_is_no_link(name):
     assert_claims_no_link(name, BY_NAME)
@@ -90,6 +91,7 @@ def test_other_commands_claim_no_link_either(name, command):
     assert_claims_no_link(name, command)
 
 
+@pytest.mark.slow
 def test_entry_names_the_next_workload_and_the_settings_of_the_root_first():
     entry = blocked(BY_NAME, c.CHAINS["two-links"][1], with_fixes=True)
 
@@ -98,13 +100,14 @@ def test_entry_names_the_next_workload_and_the_settings_of_the_root_first():
     assert settings_of(entry)[0] == ("root", CPU)
 
 
+@pytest.mark.slow
 def test_members_of_a_cycle_share_one_root():
     entries = cli.ask_json("explain", [*c.NODES, *c.CHAINS["cycle"][1]]).report["blocked"]
 
     assert [chain_of(entry) for entry in entries] == [(["PodAffinity"] * 2, "root", "Cycle")] * 2
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate", "check", CAPACITY])
 @pytest.mark.parametrize("name", ["affinity", "two-links", "device-plugin", "provisioner", "refused"])
 def test_terminal_states_the_root_once(name, command, monkeypatch):
@@ -118,7 +121,7 @@ def test_terminal_states_the_root_once(name, command, monkeypatch):
     assert max(map(len, text.splitlines())) <= 80
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "plan", "preempt", "capacity"])
 def test_terminal_names_a_root_that_the_question_is_not_about(command):
     question = (command, s.deployment("root", 0), [m.deployment("web", 1, c.beside("root"))])
@@ -128,7 +131,7 @@ def test_terminal_names_a_root_that_the_question_is_not_about(command):
     assert cli.ask(command, [*c.NODES, *objects], *release).text.count(fact) == 1
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate"])
 def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     objects = c.CHAINS["autoscaler"][1]
@@ -139,6 +142,7 @@ def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     assert text.count(outage) == 1
 
 
+@pytest.mark.slow
 def test_terminal_says_why_a_workload_needs_the_autoscaler():
     objects = c.CHAINS["autoscaler"][1]
     shortage = blocked("simulate", objects)["cause"]["evidence"][0]
@@ -157,6 +161,7 @@ def ordered_release(tool, cpu):
     return [first, m.deployment("web", 1, m.pod_spec(c.TOO_LARGE if cpu < c.TOO_LARGE else 100))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("tool", ["helm", "argo"])
 def test_release_waits_for_its_earlier_step(tool, command):
@@ -180,6 +185,7 @@ def guarded(*, has_pending_pod):
     ]
 
 
+@pytest.mark.slow
 def test_eviction_waits_for_the_pod_that_its_budget_lacks():
     entry = blocked("drain a1", guarded(has_pending_pod=True))
 
@@ -290,7 +296,7 @@ def assert_blames_root(entry, path):
     assert settings_of(entry)[:2] == [("root", PRIORITY), ("root", path)]
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate", "check"])
 @pytest.mark.parametrize("conflict", CONFLICTS)
 def test_recorded_preemption_names_the_preemptor(conflict, command):
@@ -299,7 +305,7 @@ def test_recorded_preemption_names_the_preemptor(conflict, command):
     assert_blames_root(blocked(command, after_preemption(preemptor_spec, spec), with_fixes=True), path)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "simulate --queue replay"])
 @pytest.mark.parametrize("conflict", CONFLICTS)
 def test_simulated_preemption_names_the_preemptor(conflict, command):
@@ -312,6 +318,7 @@ def test_simulated_preemption_names_the_preemptor(conflict, command):
     assert_blames_root(entry, path)
 
 
+@pytest.mark.slow
 def test_drain_names_the_evicted_pod_that_preempts():
     preemptor = c.running("root", m.pod_spec(3000, priorityClassName="urgent"), on="a2")
 
@@ -320,6 +327,7 @@ def test_drain_names_the_evicted_pod_that_preempts():
     )
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cpu", "replicas", "has_event"), [(2000, 1, False), (c.TOO_LARGE, 1, True), (2000, 3, True)], ids=str
@@ -333,6 +341,7 @@ def test_workload_that_is_pending_anyway_does_not_blame_the_preemptor(command, c
     assert ("root", PRIORITY) not in settings_of(entry)
 
 
+@pytest.mark.slow
 def test_victim_that_also_outgrows_its_node_does_not_blame_the_preemptor():
     preemptor_spec, spec, _ = CONFLICTS["request"]
     release = [m.deployment("root", 1, preemptor_spec), m.deployment("web", 3, spec)]
@@ -340,6 +349,7 @@ def test_victim_that_also_outgrows_its_node_does_not_blame_the_preemptor():
     assert blocked("simulate", [CLASS, *c.running("web", spec)], release)["cause"]["type"] == "InsufficientResource"
 
 
+@pytest.mark.slow
 def test_chain_ends_at_a_preemption():
     objects = [*after_preemption(*CONFLICTS["request"][:2]), *c.pending("client", c.beside("web"))]
 
@@ -349,6 +359,7 @@ def test_chain_ends_at_a_preemption():
     assert settings_of(entry)[0] == ("root", PRIORITY)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("replicas", "is_blamed"), [(57, True), (58, False)])
 def test_preemptor_is_blamed_only_if_every_pending_pod_fits_without_it(replicas, is_blamed):
     preemptor_spec = m.pod_spec(4000, priorityClassName="urgent")

@@ -251,8 +251,9 @@ def first_fields(report):
     return list(fields.values())[:2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
-@pytest.mark.parametrize("command", ["gate", pytest.param("explain", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("command", ["gate", "explain"])
 def test_both_sides_are_named(report_for, command, case):
     cluster, workload, expected = CASES[case]
 
@@ -269,6 +270,7 @@ def test_cause_is_what_fails_on_the_closest_node(report_for):
     assert first_fields(report) == CASES["device attribute"][2]
 
 
+@pytest.mark.slow
 def test_sides_have_their_values_and_the_manifest_its_line(in_tmp_path):
     write_list("c.json", NODES)
     text = json.dumps(web(9000), indent=1)
@@ -301,6 +303,7 @@ def test_pod_is_compared_with_the_pool_that_it_selects(in_tmp_path, template, fi
     assert first_fields(cli.run("gate", "-f", "r.json", "-c", "c.json", *flags).report)[1] == ("burst", expected)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("request_cpu", "is_too_small"), [(1800, True), (1300, False)])
 def test_pod_that_no_new_node_holds_gets_a_lower_request(in_tmp_path, request_cpu, is_too_small):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(500))
@@ -318,6 +321,7 @@ def test_pod_that_no_new_node_holds_gets_a_lower_request(in_tmp_path, request_cp
     assert first_fix == [("passes", "trade-off", CPU)] * is_too_small
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("pool", ["sandboxed", "general"])
 def test_pending_pod_of_a_typed_workload_keeps_what_admission_added(report_for, pool):
     cluster = [runtime_class(scheduling={"nodeSelector": {"pool": pool}}), web(runtimeClassName="sandbox")]

@@ -28,7 +28,7 @@ def half_drained(**rule):
     return [cordoned("a"), cordoned("b"), *database, m.pdb("db", **rule)]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "is_deadlock"),
@@ -44,6 +44,7 @@ def test_pending_pod_that_the_drain_waits_for(command, cluster, is_deadlock):
     assert (result(command, cluster)["cause"]["code"] == "Deadlock") == is_deadlock
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [("a",), ("a", "b")])
 def test_drain_reports_the_same_deadlock(nodes):
     (pdb,) = run("drain", half_drained(maxUnavailable=1), flags=(*nodes, *JSON)).report["deadlocks"]
@@ -73,6 +74,7 @@ def test_the_broader_of_two_pdbs_is_narrowed():
     assert f"PDB {m.NAMESPACE}/db" not in step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_protected", "expected"), [(True, (0, 1)), (False, (1, None))])
 def test_shrink_counts_protected_nodes_that_drain_would_empty(is_protected, expected):
     pods = [replica(0, "a"), replica(1, "b")]

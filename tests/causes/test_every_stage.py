@@ -116,6 +116,7 @@ def test_every_command_names_the_same_settings(cause):
     assert settings == dict.fromkeys(entries, settings[fault.questions[0]] | fault.settings)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("question", "code", "during"),
     [
@@ -133,6 +134,7 @@ def test_command_keeps_its_general_code_and_names_the_event(question, code, duri
     assert (entry["cause"]["code"], entry["during"]) == (code, during)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("question", ["explain", "gate"])
 def test_one_fix_meets_several_rules_and_is_only_assumed(question):
     objects = [enforcing("restricted"), m.quota({"requests.cpu": "400m"})]
@@ -151,6 +153,7 @@ def test_pod_that_asks_for_root_gets_no_security_context():
     assert ask_about_web("drain", [enforcing("restricted")], pod, "-o", "json").report["fixes"] == []
 
 
+@pytest.mark.slow
 def test_capacity_counts_the_template_that_a_change_gives():
     patch = [{"op": "add", "path": CPU[1], "value": "64"}]
     change = {"json-patch": {"object": f"{m.NAMESPACE}/deployment/web", "patch": patch}}
@@ -161,6 +164,7 @@ def test_capacity_counts_the_template_that_a_change_gives():
     assert (report["verdict"], report["sets"]) == ("no", 0)
 
 
+@pytest.mark.slow("capacity", "preempt")
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate", "capacity", "plan"])
 def test_queue_that_holds_a_job_is_its_cause(command):
     cluster = [m.node("a1"), kueue.flavor(), kueue.cluster_queue(cpu=1), kueue.local_queue()]
@@ -174,6 +178,7 @@ def test_queue_that_holds_a_job_is_its_cause(command):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["other node", "single pod"])
 def test_attached_volume_names_its_access_modes(name):
     _, case = CASES["multi-attach"][name]

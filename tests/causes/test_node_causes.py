@@ -22,6 +22,7 @@ def crashing(name):
     return pod
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("agents", "name", "field"),
     [
@@ -47,6 +48,7 @@ def test_repair_comes_before_a_new_node_if_the_agent_runs_on_the_nodes(command, 
     assert (cause["decisive"], cause["nextStep"].split()[0]) == (False, "Repair" if is_crashing else "Add")
 
 
+@pytest.mark.slow
 def test_agents_misspelled_selector_is_corrected_before_any_node_is_relabeled(command):
     cluster = [m.node("g1"), agent(PLUGIN, nodeSelector={"pool": "generals"})]
     cause = result(command, cluster, m.pod("train", gpu_spec(1)))["cause"]
@@ -54,6 +56,7 @@ def test_agents_misspelled_selector_is_corrected_before_any_node_is_relabeled(co
     assert "pool=generals to pool=general" in cause["nextStep"]
 
 
+@pytest.mark.slow
 def test_agent_without_a_fault_is_not_blamed(command):
     cluster = [*NODES, agent(PLUGIN, **TOLERANT), agent("amd-device-plugin")]
     pod = m.pod("train", gpu_spec(1, **TOLERANT))
@@ -70,6 +73,7 @@ def test_startup_taint_is_traced_to_its_agent(command):
     assert result(command, cluster, m.pod("web", m.pod_spec(100)))["cause"]["object"]["name"] == "cilium"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("size", "kind"), [(None, "CSIDriver"), ("0", "CSIDriver"), ("1Mi", "PersistentVolumeClaim")])
 def test_storage_capacity(command, size, kind):
     driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"storageCapacity": True})
@@ -95,7 +99,7 @@ def test_too_few_values_of_a_topology_key(command):
     assert "span only 1" in cause["text"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("has_progress", [False, True])
 def test_drivers_that_hold_the_capacity_of_their_executors(command, has_progress):
     running = m.pod_spec(1300, nodeName="a1", restartPolicy="Never")

@@ -31,6 +31,7 @@ def web(replicas=1, cpu=3000, **fields):
     return m.deployment("web", replicas, m.pod_spec(cpu, **fields))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(20))
 def test_objects_and_rejections_give_the_same_own_nodes(seed):
     generator = random.Random(seed)
@@ -69,6 +70,7 @@ def test_missing_pvc_leads_whatever_the_nodes():
     assert cause_of("explain", cluster, web(volumes=DATA, nodeSelector={"disk": "ssd"}))["code"] == "PVCUnusable"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("taint", "cpu", "replicas", "leads"),
     [

@@ -29,6 +29,7 @@ def test_every_kind_of_rejection_has_wording():
     assert set(CauseCode) <= set(WORDING)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("objects", "spec", "kind", "field"),
@@ -52,6 +53,7 @@ def test_contradiction_names_both_sides(command):
     assert "pvc-1" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("cpu", "partition", "is_old"), [(100, 0, True), (9000, 0, False), (100, 1, False)])
 def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partition, is_old):
@@ -64,7 +66,7 @@ def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partiti
     assert sum(edit["deleted"] for edit in edits) == is_old
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_daemon_set_pod_on_a_full_node_gets_a_priority(command):
     cluster = [
@@ -78,6 +80,7 @@ def test_daemon_set_pod_on_a_full_node_gets_a_priority(command):
     assert [change["kind"] for change in part["suggestions"][0]["changes"]] == ["priority"]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("first_owner", "code"), [("train", "WholeJob"), ("other", "InsufficientResource")])
 def test_job_that_holds_what_it_lacks_is_counted_as_a_whole(command, first_owner, code):
@@ -122,6 +125,7 @@ def test_quota_that_demands_requests_is_not_raised(command):
     assert "Raise" not in output
 
 
+@pytest.mark.slow
 def test_success_keeps_its_scores_among_many_notes(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     nodes = [m.node(f"ip-10-0-{index}-17.eu-west-1.compute.internal", cpu=4000 + 900 * index) for index in range(9)]
@@ -137,7 +141,7 @@ def test_success_keeps_its_scores_among_many_notes(monkeypatch):
     assert any("TOTAL" in line for line in lines)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize("in_cluster", [True, False])
 def test_many_causes_fit_one_screen(monkeypatch, command, in_cluster):
@@ -163,7 +167,7 @@ FULL_NODE = [labeled_node("old", role="api"), owned("hog-1", m.pod_spec(3900, no
 API = m.pod("api", m.pod_spec(1000, nodeSelector={"role": "api"}))
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("labels", "is_busy", "code"),
@@ -181,6 +185,7 @@ def test_empty_node_with_nearly_the_label_is_the_cause(command, labels, is_busy,
     assert "StatefulSet shop/hog" in cause["text"]
 
 
+@pytest.mark.slow
 def test_drain_names_only_the_cordons_of_the_input():
     spare = labeled_node("spare", role="api") | {"spec": {"unschedulable": True}}
     pod = owned("api-1", API["spec"] | {"nodeName": "leaving"}, "ReplicaSet", "api")
@@ -204,6 +209,7 @@ def test_affinity_cause_names_the_other_side(kind, namespace, culprit):
     assert culprit in result("explain", [m.node("a1"), running], new)["cause"]["text"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "is_missing"), [("shop-high", True), ("shop-critical", False)])
 def test_priority_class_that_the_cluster_lacks_is_a_no(command, name, is_missing):
@@ -223,6 +229,7 @@ def test_pod_that_selects_a_tainted_architecture_gets_the_toleration():
     assert (fix["changes"][0]["kind"], fix["risk"]) == ("toleration", "trade-off")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("agent_selector", [{m.ZONE: "a"}, {}])
 def test_startup_taint_on_some_selected_nodes_is_counted_and_traced(command, agent_selector):
@@ -242,12 +249,14 @@ def lowered_requests(report):
     return [operation["value"] for change in fix["changes"] for operation in change["patch"]]
 
 
+@pytest.mark.slow
 def test_lower_request_of_a_container_leaves_room_for_the_overhead():
     box = m.manifest("node.k8s.io/v1", "RuntimeClass", "box", handler="box", overhead={"podFixed": {"cpu": "500m"}})
     report = result("explain", [*NODES, box], m.pod("app", m.pod_spec(3800, runtimeClassName="box")))
     assert lowered_requests(report) == ["3100m"]
 
 
+@pytest.mark.slow
 def test_one_of_several_containers_sheds_the_whole_excess():
     spec = m.pod_spec(2200)
     spec["containers"].append(spec["containers"][0] | {"name": "proxy"})

@@ -59,6 +59,7 @@ def test_devices_name_the_selectors_of_their_class(report_for):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "fields", "expected"),
     [

@@ -63,7 +63,7 @@ def snapshot(objects, **header):
     return {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "items": objects, **header}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_lost_label_is_named_and_restored(command):
     report = report_since(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
@@ -88,6 +88,7 @@ def test_terminal_says_that_the_earlier_state_fails_too(command):
     assert "in old.json too" in " ".join(text.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old_node", "words"), [(B1, "disk of Node b1 was ssd"), (node("b1"), "in old.json too")])
 def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
@@ -95,6 +96,7 @@ def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     assert words in " ".join(cli.run("explain", "-c", "cluster.json", "--since", "old.json").stdout.split())
 
 
+@pytest.mark.slow
 def test_pass_stays_as_it_is():
     report = report_since("gate -f r.json", UNLABELED, HEALTHY)
     assert report == cli.run("gate", "-f", "r.json", "-c", "cluster.json", "-o", "json").report
@@ -107,12 +109,14 @@ def test_two_independent_faults_are_restored_together():
     assert {DISK, "/spec/taints/0"} in paths
 
 
+@pytest.mark.slow
 def test_two_changes_that_only_fail_together_are_both_named():
     earlier = [A1, B1, *app("web", 2100, "a1"), *app("cache", 500, "b1")]
     report = report_since("drain a1", earlier, [A1, B1, *app("web", 3000, "a1"), *app("cache", 1500, "b1")])
     assert sorted(changed(report)) == [("cache", CPU, "500m"), ("web", CPU, "2100m")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "expected"),
     [([], ("cache", "", "")), (app("cache", 800, "b1", suffix="old"), ("cache", "/spec/replicas", "1"))],
@@ -124,6 +128,7 @@ def test_neighbor_is_named_and_never_deleted(before, expected):
     assert not any("delete" in change["entry"] for fix in report["fixes"] for change in fix["changes"])
 
 
+@pytest.mark.slow
 def test_replaced_nodes_are_matched_by_pool_and_zone():
     earlier = [node("z", "a", disk="ssd"), node("y", disk="ssd"), *app("web", 3000, "z", suffix="old", **ON_SSD)]
     assert changed(report_since("drain a1", earlier, UNLABELED)) == [("b1", DISK, "ssd")]
@@ -135,7 +140,7 @@ def test_shrunken_pool_is_a_difference():
     assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("now", "path"),
     [
@@ -149,11 +154,13 @@ def test_what_a_node_reports_is_named_but_not_restored(now, path):
     assert path not in str([fix["changes"] for fix in report["fixes"]])
 
 
+@pytest.mark.slow
 def test_calling_a_rollout_off_is_no_pass():
     report = report_since("gate -f r.json", UNLABELED, UNLABELED)
     assert (changed(report), notes(report)) == ([], {"since-failed-too"})
 
 
+@pytest.mark.slow
 def test_new_replica_does_not_stand_in_for_the_rollout():
     release = [m.deployment("web", 2, m.pod_spec(3000, image="app:2", **ON_SSD))]
     assert changed(report_since("gate -f r.json --no-fixes", HEALTHY, HEALTHY, release)) == [
@@ -194,6 +201,7 @@ def test_field_that_an_older_release_did_not_store_is_no_difference(release, cou
     assert len(cluster.comparison.differences(cluster.release)) == count
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("uid", "age", "code"),
     [("other", 900, "since-other-cluster"), ("1", 0, "since-newer"), ("1", 900, "since-changed")],
@@ -230,6 +238,7 @@ def test_pod_without_a_controller_is_compared_with_itself():
     ]
 
 
+@pytest.mark.slow
 def test_operator_with_more_pods_is_named():
     def runners(*names):
         return [owned(name, m.pod_spec(800, nodeName="b1"), "RunnerSet", "ci") for name in names]

@@ -38,6 +38,7 @@ def test_unbound_pvc_names_the_near_miss(volume, fact):
     assert "new-class" not in json.dumps(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("namespaces", "is_named"), [([], False), (["db"], True), (["db", "ci"], False)])
 def test_missing_pvc_points_to_the_one_namespace_that_has_it(namespaces, is_named):
     claims = [CLAIM | {"metadata": {"name": "data", "namespace": namespace}} for namespace in namespaces]
@@ -64,6 +65,7 @@ def test_volumes_in_two_zones_need_one_copy():
     assert all(word in cause["nextStep"] for word in ("Copy the data", "Keep the old PVC"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("item", "field"),
@@ -82,6 +84,7 @@ def test_pods_that_a_limit_range_rejects_are_a_no(command, item, field):
     assert field is None or f"{field} of LimitRange {m.NAMESPACE}/bounds" in json.dumps(report)
 
 
+@pytest.mark.slow
 def test_step_for_a_large_request_names_its_container_and_what_is_free():
     node = m.node("a1")
     node["status"]["allocatable"]["cpu"] = "1"

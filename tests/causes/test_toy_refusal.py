@@ -31,7 +31,7 @@ def _registered():
     registry.PLUGINS.remove(RequireAudit)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_cause_and_verified_fix_are_in_every_report(question):
     report = ask_about_web(question, (), None, "-o", "json").report

@@ -93,7 +93,7 @@ def drain(cluster):
     return f"drain {cluster[-1]['spec']['nodeName']}"
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("change", CHANGES)
 def test_changed_side_is_first_without_any_trial(report_for, change):
     cluster, kind, path, before = CHANGES[change]
@@ -114,7 +114,7 @@ def test_first_fix_restores_the_changed_side(report_for, change):
     assert (fix["proof"], {entry["object"]["kind"] for entry in fix["changes"]}) == ("passes", {kind})
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "release",
     [
@@ -156,6 +156,7 @@ def test_typed_pod_is_no_witness(report_for):
     assert changed(report) == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain d1", "simulate --drain d1", "check"])
 def test_simulated_outage_is_no_change(report_for, command):
     report = report_for(f"{command} --no-fixes", [own_nodes()[0], *IN_POOL])

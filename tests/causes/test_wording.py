@@ -42,6 +42,7 @@ def test_only_a_whole_group_of_nodes_is_named_by_its_scope(nodes, text):
     assert nodes.have_at_most("1") == text
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "replicas", "spec", "words"),
     [
@@ -83,6 +84,7 @@ def test_selector_labels_on_different_nodes_are_one_conflict():
     assert cause["reason"].startswith("no node satisfies both")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "gate"])
 def test_default_request_is_overridden_with_one_that_fits_all_replicas(command):
     limit_range = {

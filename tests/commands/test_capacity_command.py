@@ -16,7 +16,7 @@ BOTH = ("fixtures/release-shop/manifests", *CLUSTER, "--proportions", "1:3")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -58,6 +58,7 @@ def test_counts_how_many_copies_of_a_running_pod_fit(run):
     assert json.loads(result.out)["sets"] == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -104,6 +105,7 @@ def test_headroom_accepts_resource_that_only_the_new_node_type_has(run, tmp_path
     assert run("capacity", *WEB, *more).code == 1
 
 
+@pytest.mark.slow
 def test_proportions_replicas_uses_manifest_replica_counts(run):
     shop = ("fixtures/release-shop/manifests", *CLUSTER, "--no-fixes", "-o", "json")
     asked = json.loads(run("capacity", *shop, "--proportions", "replicas").out)["pods"]
@@ -131,6 +133,7 @@ spec:
 """
 
 
+@pytest.mark.slow
 def test_daemonset_in_manifests_reduces_capacity(run, tmp_path):
     path = tmp_path / "release.yaml"
     web = (ROOT / "fixtures/release-shop/manifests/web.yaml").read_text()

@@ -53,6 +53,7 @@ def test_link_out_of_the_checkout_is_an_error(run, tmp_path, link, target, argum
     assert (result.code, "outside of the" in text, "hidden" in text) == (2, True, False)
 
 
+@pytest.mark.slow
 @LINKS
 def test_link_within_the_checkout_works(run, tmp_path, link, target, arguments):
     (tmp_path / link).symlink_to(tmp_path / Path(link).parts[0] / "hidden" / target)
@@ -60,6 +61,7 @@ def test_link_within_the_checkout_works(run, tmp_path, link, target, arguments):
     assert run("gate", "-c", "../cluster.yaml", *arguments.split()).code == 0
 
 
+@pytest.mark.slow
 @LINKS
 def test_any_link_works_outside_of_ci(run, tmp_path, monkeypatch, link, target, arguments):
     monkeypatch.delenv(CHECKOUT_VARIABLE)
@@ -68,6 +70,7 @@ def test_any_link_works_outside_of_ci(run, tmp_path, monkeypatch, link, target, 
     assert run("gate", "-c", "../cluster.yaml", *arguments.split()).code == 0
 
 
+@pytest.mark.slow
 def test_link_to_the_checkout_works(run, tmp_path, monkeypatch):
     (tmp_path / "workspace").symlink_to("head")
     monkeypatch.setenv(CHECKOUT_VARIABLE, str(tmp_path / "workspace"))
@@ -75,6 +78,7 @@ def test_link_to_the_checkout_works(run, tmp_path, monkeypatch):
     assert run("gate", "-c", "../cluster.yaml", "-f", str(tmp_path / "workspace/apps")).code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("renders", [False, True])
 def test_comment_names_only_the_link(run, renders):
     Path("apps/x.yaml").symlink_to("../../outside/hidden/hidden.yaml")

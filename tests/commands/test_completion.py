@@ -32,6 +32,7 @@ def test_completions_directory_has_no_extra_files():
     assert {file.name for file in FOLDER.iterdir()} == {*SCRIPTS.values(), KUBECTL}
 
 
+@pytest.mark.slow
 def test_kubectl_completion_script_completes_command_prefix():
     if shutil.which("kschedctl", path=BIN) is None:
         pytest.skip("needs an installed kschedctl")
@@ -91,7 +92,7 @@ def complete(shell, words):
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stdout
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("words", ["kschedctl explain -o ", "kschedctl preempt -o "])
 def test_output_formats_of_other_commands_are_not_offered(words):
     assert "sarif" not in complete("zsh", words)

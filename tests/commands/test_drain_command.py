@@ -16,7 +16,7 @@ ZONE = "topology.kubernetes.io/zone"
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -74,6 +74,7 @@ def test_json_output_matches_schema(run):
     assert [d["budget"] for d in report["deadlocks"]] == ["prod/cache"]
 
 
+@pytest.mark.slow
 def test_unknown_node_exits_2(run):
     result = run("drain", "b11", *ZONES)
 
@@ -88,7 +89,7 @@ def test_selector_flag_selects_nodes_by_label(run):
     assert run("drain", "--selector=topology.kubernetes.io/zone=b", *ZONES) == plain
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["--ignore-daemonsets", "--delete-emptydir-data", "--dry-run=server"])
 def test_kubectl_drain_flags_are_accepted_and_change_nothing(run, option):
     assert run("drain", "a08", *ZONES, option) == run("drain", "a08", *ZONES)
@@ -107,6 +108,7 @@ def test_missing_or_comma_separated_node_names_exit_2_with_hint(run, arguments, 
     assert message in result.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 def test_json_report_records_effects_flag(run, effects):
     result = run("drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json")

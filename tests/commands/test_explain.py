@@ -41,7 +41,7 @@ def explain_args(fixture, *more):
     return ("explain", f"{folder}/pod.yaml", "-c", f"{folder}/cluster.yaml", *more)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -86,7 +86,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"explain-{name}.txt", result.out)
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [60, 80, 160])
 @pytest.mark.parametrize("fixture", ["explain-nowhere", "explain-somewhere", "explain-tie", "quickstart"])
 @pytest.mark.parametrize("output", ["table", "wide"])
@@ -97,7 +97,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, fixture, output, width):
     assert all(line == line.rstrip() for line in lines)
 
 
-@pytest.mark.slow(keep=7)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("fixture", "code", "node"),
     [
@@ -126,6 +126,7 @@ def test_reports_are_valid_and_the_same_in_json_and_yaml(run, fixture):
     assert yaml.safe_load(run(*explain_args(fixture, "-o", "yaml")).out) == report
 
 
+@pytest.mark.slow
 def test_json_lists_allocated_and_unavailable_dra_devices(run):
     refused = json.loads(run(*explain_args("dra", "-o", "json")).out)
     (failure,) = next(n for n in refused["nodes"] if n["name"] == "gpu-1")["allFailures"]
@@ -151,6 +152,7 @@ def test_json_for_several_pods_is_a_list(run):
     assert [item["pod"]["name"] for item in report["items"]] == ["web-5", "trainer"]
 
 
+@pytest.mark.slow
 def test_schema_rejects_report_without_outcome(run):
     report = json.loads(run(*explain_args("explain-tie", "-o", "json")).out)
     del report["outcome"]
@@ -196,6 +198,7 @@ def test_pod_pods_and_po_prefixes_are_accepted(run, tmp_path, reference):
     assert run("explain", reference, "-c", cluster, "-o", "name").out == "n1\n"
 
 
+@pytest.mark.slow
 def test_manifest_pod_replaces_running_pod_with_same_name(run, tmp_path):
     cluster = write_cluster(tmp_path, "n1", pods=[("a", "n1"), ("b", "n1")])
     assert run("explain", "-", "-c", cluster, stdin=(POD % "a").encode()).code == 0
@@ -279,6 +282,7 @@ def test_kubernetes_version_defaults_to_snapshot_version(run, tmp_path):
     assert [c["code"] for c in result[1]["cluster"]["caveats"]] == ["other-version", "kind-missing"]
 
 
+@pytest.mark.slow
 def test_a_workload_is_explained_by_one_of_its_pods(run, tmp_path):
     report = json.loads(run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "-o", "json", stdin=DEPLOYMENT).out)
     assert report["pod"]["name"].startswith("web-")
@@ -319,6 +323,7 @@ def test_uncalled_extender_is_a_caveat_and_fails_strict_caveats(run, tmp_path, s
     assert result.code == (2 if strict else 0)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("claims", [True, False], ids=["a pod with claims", "a pod without"])
 def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path, claims):
     cluster = write_cluster(tmp_path, "n1", more=RUNNING + OLD_SLICE)
@@ -439,6 +444,7 @@ def test_invalid_arguments_exit_2_with_message_on_stderr(run, arguments, message
     assert "Traceback" not in result.err
 
 
+@pytest.mark.slow
 def test_upstream_sampling_stops_at_100_feasible_nodes(run, tmp_path):
     cluster = write_cluster(tmp_path, *(f"n{i}" for i in range(150)), more=RUNNING)
     all_nodes = run("explain", "-", "-c", cluster, "-o", "wide", stdin=(POD % "a").encode()).out
@@ -459,6 +465,7 @@ def test_verbose_flag_reports_skipped_kinds(run, tmp_path):
     assert noted.err == "note: skipped 1 Endpoints (v1)\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "output", "shown", "told"),
     [
@@ -478,6 +485,7 @@ def test_score_table_reports_number_of_omitted_nodes(run, tmp_path, count, outpu
     assert bool(told) == bool(re.search(r"more node|\+\d", out))
 
 
+@pytest.mark.slow
 def test_devices_score_column_is_hidden_for_pod_without_devices(run):
     def titles(*arguments):
         lines = run(*arguments).out.splitlines()
@@ -487,6 +495,7 @@ def test_devices_score_column_is_hidden_for_pod_without_devices(run):
     assert "DEVICES" in titles(*explain_args("quickstart", "-o", "wide"))
 
 
+@pytest.mark.slow
 def test_missing_pvc_is_reported_with_hint(run):
     volumes = [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]
     spec = {"containers": [{"name": "c", "image": "x"}], "volumes": volumes}

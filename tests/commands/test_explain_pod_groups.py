@@ -20,7 +20,7 @@ def explain_args(name: str, *more: str) -> tuple[str, ...]:
     return ("explain", f"fixtures/gang/{name}.yaml", "-c", "fixtures/gang/cluster.yaml", *more)
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -89,6 +89,7 @@ def test_json_includes_pod_group_for_every_member(run):
     ]
 
 
+@pytest.mark.slow
 def test_victims_and_placements_are_in_json(run):
     assert groups_of(run, *explain_args("preempts"))[0]["victims"] == ["ml/batch-0", "ml/web-0", "ml/web-1"]
     racks = groups_of(run, *explain_args("racks", *TOPOLOGY))[0]
@@ -96,12 +97,14 @@ def test_victims_and_placements_are_in_json(run):
     assert [(item["name"], item["feasible"]) for item in racks["placements"]] == [("a", False), ("b", True)]
 
 
+@pytest.mark.slow
 def test_json_group_is_null_for_pod_without_group(run):
     assert groups_of(run, "explain", "fixtures/quickstart/pod.yaml", "-c", "fixtures/quickstart/cluster.yaml") == [
         None
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "exists", "known"), [("too-few", True, 2), ("no-group", False, 1)])
 def test_missing_or_incomplete_pod_group_is_gated(run, name, exists, known):
     group = groups_of(run, *explain_args(name))[0]

@@ -54,6 +54,7 @@ UNEVEN = {
 """By cause: the other objects, the pod spec, whether it is a guess, and the tested step or the field that it sets."""
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 @pytest.mark.parametrize("cause", UNEVEN)
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
@@ -67,6 +68,7 @@ def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     assert "uneven-spread" in codes(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", UNEVEN)
 def test_even_pods_raise_no_alarm(cause):
     code, report, screen = run(f"{WEB} --strict-caveats", [*NODES, *placed(APART * 2, UNEVEN[cause][1])])
@@ -92,6 +94,7 @@ def test_no_restart_is_advised_that_would_not_help(objects):
     assert (uneven["restart"], uneven["fixes"]) == (None, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "is_healthy"),
     [
@@ -130,6 +133,7 @@ MANIFESTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MANIFESTS)
 @pytest.mark.parametrize(("count", "verdict"), [(4, "yes"), (6, "unknown")])
 def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):
@@ -139,6 +143,7 @@ def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):
     assert (report["replicas"]["fitting"], report["replicas"]["wanted"]) == (4, count)
 
 
+@pytest.mark.slow
 def test_workloads_of_one_file_are_counted_separately():
     release = [m.deployment(name, count, m.pod_spec(1500)) for name, count in [("a", 4), ("b", 4), ("c", 5)]]
     code, report, screen = run("explain --strict-caveats --no-fixes", [*NODES, *BACKGROUND], *release)
@@ -147,6 +152,7 @@ def test_workloads_of_one_file_are_counted_separately():
     assert screen.startswith("! Only 4 of 5 pods of shop/c fit")
 
 
+@pytest.mark.slow
 def test_replicas_that_preempt_are_no_firm_yes():
     cluster = [*NODES, m.priority_class("high", 100), *placed(["a1"], m.pod_spec(3000), "other")]
     report = run("explain", cluster, m.deployment("web", 2, m.pod_spec(3000, priorityClassName="high")))[1]
@@ -170,6 +176,7 @@ def test_single_replica_with_a_disk_is_healthy():
     assert (code, report["running"]["lacksOnlyHeadroom"], "Next step" in screen) == (1, True, False)
 
 
+@pytest.mark.slow
 def test_replicas_that_cannot_share_their_disk_are_no_firm_yes():
     cluster, spec = with_disk()
     code, report, _ = run("explain", cluster, m.deployment("web", 2, spec))
@@ -248,6 +255,7 @@ def test_snapshot_keeps_the_message_of_an_eviction_unless_it_is_redacted(output)
     assert "was using" not in Path("redacted.json").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
 @pytest.mark.parametrize(
     ("spec", "replicas", "taken", "is_noted"),
@@ -265,6 +273,7 @@ def test_missing_requests_are_noted_if_they_matter(command, spec, replicas, take
     assert (code, "no-requests" in codes(report)) == (0, is_noted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "spec", "is_noted"), [(APART, PREFERS_A, True), (["a1", "a1"], PREFERS_A, False), (APART, PLAIN, False)]
 )
@@ -287,12 +296,14 @@ def agent(cpu, **fields):
     return m.workload("DaemonSet", "agent", m.pod_spec(cpu, **fields))
 
 
+@pytest.mark.slow
 def test_daemon_set_manifest_counts_all_its_pods():
     exit_code, report, _ = run("explain", [*NODES, *BACKGROUND], agent(100))
 
     assert (exit_code, report["replicas"]["wanted"], report["replicas"]["fitting"]) == (0, 2, 2)
 
 
+@pytest.mark.slow
 def test_daemon_set_manifest_gets_a_fix_for_all_its_full_nodes():
     busy = [*placed(["a1"], m.pod_spec(2600), "api"), *placed(["b1"], m.pod_spec(3000), "db")]
 
@@ -307,6 +318,7 @@ def test_daemon_set_manifest_without_a_node_says_so():
     assert "DaemonSet shop/agent" in result.stderr
 
 
+@pytest.mark.slow
 def test_manifest_notes_replicas_that_share_a_new_volume():
     driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": True})
     cluster = [A1, m.node("a2", "a"), m.storage_class(), driver]

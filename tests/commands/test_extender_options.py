@@ -43,6 +43,7 @@ def caveats(done):
     return [caveat["code"] for caveat in json.loads(done.out)["cluster"]["caveats"]]
 
 
+@pytest.mark.slow
 def test_extenders_are_not_called_without_allow_extenders(explain, server):
     result = explain("-o", "json")
     assert server.requests == []
@@ -88,6 +89,7 @@ def test_extender_scores_are_listed_per_node(explain, server):
     assert answer["selectedNode"] == "n3"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["table", "wide", "markdown"])
 def test_text_formats_show_extender_rejection_reasons(explain, server, form):
     server.answers["filter"] = {"FailedNodes": {"n1": "no license"}, "NodeNames": []}

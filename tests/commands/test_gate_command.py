@@ -75,6 +75,7 @@ def scenario(tmp_path, **parts) -> str:
     return str(path)
 
 
+@pytest.mark.slow
 def test_junit_output_has_one_test_case_per_expectation(render):
     text = render("gate", PASSING, FAILING, "-o", "junit").out
 
@@ -148,6 +149,7 @@ def test_sarif_points_at_files_and_lines(render):
     assert len(places["survives"]) == 3
 
 
+@pytest.mark.slow
 def test_sarif_without_findings_has_an_empty_list(run):
     result = run("gate", PASSING, "--orders", "1", "-o", "sarif")
 
@@ -202,7 +204,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     )
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expectations", "code"),
     [
@@ -258,6 +260,7 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     assert message in result.err
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -298,6 +301,7 @@ def test_survives_expectation_checks_loss_of_two_nodes(run, tmp_path):
     assert "if w1 and w2 fail" in lost  # no other node can access db-0's volume
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "nodes"),
     [

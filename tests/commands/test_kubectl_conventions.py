@@ -42,7 +42,7 @@ def cluster(tmp_path, monkeypatch):
     Path("cluster.yaml").write_text(yaml.safe_dump_all([node("n1"), deployment, *pods]))
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "capacity"])
 @pytest.mark.parametrize(
     ("short", "full"),
@@ -97,6 +97,7 @@ def test_selector_prefers_pending_pods(run, command, arguments, names):
     assert {item["pod"]["name"] for item in report.get("items", [report])} == names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["-n shop", "-nshop", "-n=shop", "--namespace=shop --timeout 5m"])
 def test_global_options_may_precede_the_command(run, options):
     result = run(*options.split(), *CLUSTER, "explain", "web-1")
@@ -120,6 +121,7 @@ def test_go_durations_and_plain_seconds_are_parsed():
     assert parse_timeout("0s") == math.inf
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flag", ["--timeout", "--until"])
 @pytest.mark.parametrize("value", ["5m", "300", "5d", "-1s", "nan", ""])
 def test_time_flags_accept_only_valid_durations(run, flag, value):
@@ -150,7 +152,7 @@ SCENARIO = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [
@@ -183,6 +185,7 @@ def test_kubectl_renders_if_kustomize_is_missing(run, install):
     assert (result.code, result.err) == (1, "kubectl: kustomize: bases is deprecated\n")
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("body", "directory", "message"),
     [

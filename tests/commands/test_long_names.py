@@ -38,13 +38,11 @@ def renamed(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 def test_output_with_long_node_names_matches_golden_file(run, golden, verb):
     golden(STORED / f"long-names-{verb}.txt", run(*VERBS[verb], "-c", "cluster.yaml").out)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "command"),
     [
@@ -60,7 +58,7 @@ def test_snapshot_and_version_reports_match_golden_files(run, golden, name, comm
     golden(STORED / f"long-names-{name}.txt", out)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [70, 80, 100, 120, 160])
 @pytest.mark.parametrize("output", ["table", "wide"])
 @pytest.mark.parametrize("verb", VERBS)

@@ -77,7 +77,7 @@ def test_tools_are_read_only_and_have_plain_argument_types(assistant):
         assert all(isinstance(schema["type"], str) for schema in tool.input_schema["properties"].values())
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cluster", "manifest", "command", "arguments"),
@@ -229,6 +229,7 @@ def test_missing_sdk_is_reported_with_a_hint(run, monkeypatch):
     assert "pip install" in result.err
 
 
+@pytest.mark.slow
 def test_null_and_empty_arguments_count_as_omitted(assistant):
     assert assistant.call("explain", names=None, manifests="", namespace=None) == assistant.call("explain")
 

@@ -91,6 +91,7 @@ spec: {{workloadRef: {{name: w, podGroup: g}}, containers: [{{name: c, image: x}
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "code"), [pytest.param(2, 0, id="enough"), pytest.param(3, 1, id="too few")])
 def test_simulate_enforces_gang_min_count_in_1_35(run, tmp_path, count, code):
     path = tmp_path / "gang.yaml"
@@ -111,6 +112,7 @@ expectations: {{maxPending: 0}}
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "code"), [("fits", 0), ("too-big", 1)])
 def test_gate_schedules_pod_group_all_or_nothing(run, tmp_path, name, code):
     path = tmp_path / "gate.yaml"
@@ -132,6 +134,7 @@ shapes:
 """
 
 
+@pytest.mark.slow
 def test_plan_adds_nodes_for_the_whole_pod_group(run, tmp_path):
     path = tmp_path / "catalogue.yaml"
     path.write_text(CATALOGUE, encoding="utf-8")
@@ -150,6 +153,7 @@ def test_compare_evaluates_pod_groups_in_both_versions(run):
     assert "is not evaluated" not in result.out
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "fact"), [("too-big", "Insufficient cpu"), ("too-few", "only 2")])
 def test_members_of_a_gang_share_one_cause(run, name, fact):
     report = json.loads(run("simulate", "-f", f"fixtures/gang/{name}.yaml", *CLUSTER, "-o", "json").out)

@@ -576,7 +576,7 @@ def outcome_of(servers, calls, run, retry_clock, monkeypatch):
     return run_line
 
 
-@pytest.mark.slow(keep=25)
+@pytest.mark.slow("snapshot diff --open", "sweep --jobs")
 @pytest.mark.parametrize(("command", "effect"), CASES, ids=[f"{command} {effect.name}" for command, effect in CASES])
 def test_option_changes_the_outcome(outcome_of, command, effect):
     line = command_line(command, effect)
@@ -595,6 +595,7 @@ def test_every_row_is_used_and_expects_a_difference():
     assert [effect.option for effect in EFFECTS if effect not in used or effect.before == effect.after] == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate --scenario"])
 @pytest.mark.usefixtures("outcome_of")
 def test_pod_templates_apply_to_a_scenario_that_names_its_cluster(run, command):

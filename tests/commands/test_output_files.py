@@ -59,7 +59,7 @@ def assert_refused(command):
     assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
 def test_every_output_spares_an_input_under_any_name(flag):
     os.symlink("cluster.dot", "soft.dot")
@@ -112,12 +112,14 @@ def test_export_is_not_converted_in_place():
     assert_refused("snapshot convert release --to directory -o release")
 
 
+@pytest.mark.slow
 def test_two_outputs_share_only_a_device():
     command = "gate -f release -c cluster.dot --no-fixes --output-file json={0} --output-file junit={0}"
     codes = [cli.run(*command.format(path).split(), exit_codes=[1, 2]).exit_code for path in ("out", os.devnull)]
     assert (codes, Path("out").exists()) == ([2, 1], False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("form", "name"), [("snapshot", "out.json.gz"), ("list", "out.json.gz"), ("directory", "out")]
 )
@@ -141,12 +143,13 @@ def test_redaction_never_replaces_its_original(form):
     assert_refused(f"snapshot convert saved --to {form} --redact names -o saved")
 
 
+@pytest.mark.slow
 def test_new_fix_file_is_json_if_its_name_says_so():
     cli.run("simulate", "-f", "release", "-c", "cluster.dot", "--save-fix", "fix.json")
     assert json.loads(Path("fix.json").read_text())["kind"] == "Changes"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "read_documents"),
     [

@@ -39,7 +39,7 @@ def items(done):
     return report["items"] if report["kind"] == "List" else [report]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
 def test_output_matches_golden_file(run, golden, verb, output):
@@ -48,6 +48,7 @@ def test_output_matches_golden_file(run, golden, verb, output):
     golden(STORED / f"{verb}-pending-{output}.txt", result.out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_equivalent_pods_are_grouped_and_each_listed_once(run, verb):
     reported = [
@@ -87,6 +88,7 @@ def test_grouped_result_equals_result_for_each_pod_alone(run, verb, drawn, versi
             assert without_name(alone) == without_name(item)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_equivalent_pods_share_a_single_report(run, verb):
     (report,) = items(run(verb, "-o", "json", "-c", write_yaml("cluster.yaml", [*NODES, *SMALL])))
@@ -96,6 +98,7 @@ def test_equivalent_pods_share_a_single_report(run, verb):
     assert "small-2 and small-3 (each evaluated alone)" in result.out
 
 
+@pytest.mark.slow
 def test_random_tie_break_reports_equivalent_pods_separately(run):
     many = [node(f"n{i}") for i in range(8)] + [pod(f"p-{i}", cpu="1") for i in range(12)]
     (together,) = items(run("explain", "-o", "json", "-c", write_yaml("cluster.yaml", many)))
@@ -129,7 +132,7 @@ def test_quiet_json_omits_per_node_details(run):
     assert brief == whole
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "json", "name"])
 @pytest.mark.parametrize(
     ("pods", "explain", "preempt"),
@@ -145,6 +148,7 @@ def test_exit_code_is_1_if_any_pod_stays_pending(run, pods, explain, preempt, ou
     assert run("preempt", "-o", output, "-c", write_yaml("cluster.yaml", [*NODES, LOW, *pods])).code == preempt
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 def test_caveat_on_any_pod_fails_strict_caveats(run, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
@@ -197,6 +201,7 @@ def test_namespace_flag_filters_pending_pods(run, verb):
     assert (item["pod"]["name"], item["pod"]["equalPods"]) == ("shop-1", ["shop-2"])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 def test_empty_namespace_flag_means_all_namespaces(run, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]
@@ -288,6 +293,7 @@ def test_graph_has_one_vertex_for_equivalent_pods(run, tmp_path):
     assert "pod/default/eager-2" not in graph
 
 
+@pytest.mark.slow
 def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
     made = []
 
@@ -302,6 +308,7 @@ def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
     assert result == run("preempt", "-c", write_yaml("cluster.yaml", MIXED))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_caveat_shared_by_several_pods_is_printed_once(run, verb):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]
@@ -310,6 +317,7 @@ def test_caveat_shared_by_several_pods_is_printed_once(run, verb):
     assert text.count("input has no PodDisruptionBudget") == 1
 
 
+@pytest.mark.slow
 def test_pods_from_manifests_are_reported_individually(run, tmp_path):
     (tmp_path / "pods.yaml").write_text(yaml.safe_dump_all(SMALL))
     result = run("explain", "pods.yaml", "-o", "wide", "-c", write_yaml("cluster.yaml", NODES))

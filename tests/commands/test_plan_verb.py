@@ -25,7 +25,7 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
 @pytest.mark.all_orders
-@pytest.mark.slow("plan-markdown", "shrink-markdown", "shrink-release")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -134,7 +134,7 @@ def test_reports_no_new_nodes_needed_when_all_pods_fit(run):
     assert "No new nodes needed" in result.out
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "asked", "offered"),
     [

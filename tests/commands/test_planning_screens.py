@@ -21,7 +21,7 @@ def passages(case, *options):
     return [" ".join(passage.split()) for passage in screen.split("\n\n")]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "key"),
     [
@@ -43,6 +43,7 @@ def test_headline_has_the_workload_and_the_stored_reason(command, key):
     assert headline.endswith(entry["cause"]["reason"])
 
 
+@pytest.mark.slow
 def test_pdb_that_waits_for_a_replacement_is_named_below_the_cause():
     case = Case("drain a1 a2", FULL)
     assert case.report()["deadlocks"]

@@ -67,6 +67,7 @@ def written(tmp_path):
     return write
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_output_matches_golden_file(run, golden, case):
     result = run(*preempt_args(case))
@@ -74,6 +75,7 @@ def test_output_matches_golden_file(run, golden, case):
     golden(STORED / f"preempt-{case}.txt", result.out)
 
 
+@pytest.mark.slow("cascade-markdown")
 @pytest.mark.parametrize(
     ("case", "output"),
     [("cascade", output) for output in ("wide", "markdown", "yaml", "name")] + [("18", "markdown")],
@@ -89,7 +91,7 @@ def test_quiet_prints_only_the_verdict(run):
     assert result.out == "! default/trainer fits after preempting 4 pods on a, which violates PDB default/web\n"
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [60, 80, 120])
 @pytest.mark.parametrize("case", CASES)
 def test_tables_fit_terminal_width(run, monkeypatch, case, width):
@@ -99,7 +101,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     assert max(len(line) for line in lines if not re.fullmatch(r" *\S+:\d+", line)) <= width
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_json_output_matches_schema(run, case):
     result = run(*preempt_args(case, "-o", "json"))
@@ -112,6 +114,7 @@ def test_schema_rejects_unknown_outcome(run):
         jsonschema.validate({**report, "outcome": "Maybe"}, shipped_schema(Preemption))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("candidate", "code", "verdict"),
     [
@@ -187,6 +190,7 @@ def test_exits_0_when_no_pods_are_pending(run, written):
     assert (result.code, result.out, result.err) == (0, "✓ No pending pods in the cluster\n", "")
 
 
+@pytest.mark.slow
 def test_dry_run_flag_does_not_change_output(run):
     with_it = run(*preempt_args("cascade"))
     without = run(*(argument for argument in preempt_args("cascade") if argument != "--dry-run"))
@@ -247,6 +251,7 @@ class TestGraph:
         assert told in result.err
 
 
+@pytest.mark.slow
 def test_python_api_result_equals_json_output(run):
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.preempt.api import preempt

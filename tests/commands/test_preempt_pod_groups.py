@@ -74,6 +74,7 @@ def test_extra_member_of_scheduled_group_does_not_preempt(run, tmp_path):
     assert "Its group is scheduled without it" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("gates", "outcomes"),
     [

@@ -52,6 +52,7 @@ def cluster(in_tmp_path):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "nodes"),
     [
@@ -79,6 +80,7 @@ def test_added_node_is_drained_by_its_short_name_but_not_with_its_pool(run, clus
         )
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [
@@ -102,6 +104,7 @@ def test_printed_name_is_accepted(run, cluster, command):
     assert result.code == 0, result.err
 
 
+@pytest.mark.slow
 def test_scenario_accepts_printed_names(run, cluster):
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 _FOLDER = "fixtures/cases"
+_GALLERY = Path(__file__).parents[1] / "gallery" / "commands"
+_IN_GALLERY = [path.stem.removeprefix("situation-") for path in _GALLERY.glob("situation-*.txt")]
 _EXPLAINED = {
     "02-anti-affinity-symmetric-existing": [
         "anti-affinity",
@@ -163,7 +165,7 @@ def _arguments(folder, question):
     ]
 
 
-@pytest.mark.slow(keep=12)
+@pytest.mark.slow(*_IN_GALLERY)
 @pytest.mark.parametrize(
     ("folder", "question", "facts"),
     [
@@ -179,7 +181,7 @@ def test_output_states_key_facts_and_matches_golden_file(run, in_the_root, golde
         output += " ".join(run(*_arguments(folder, question), "-o", "wide").out.split())
     assert [fact for fact in facts if fact.lower() not in output.lower()] == []  # a step may start a sentence
     if result.code == 0:  # each cause of a failure has its own screen in the gallery
-        golden(Path(__file__).parents[1] / "gallery" / "commands" / f"situation-{folder}.txt", result.out)
+        golden(_GALLERY / f"situation-{folder}.txt", result.out)
 
 
 def test_every_case_fixture_is_covered(in_the_root):

@@ -19,7 +19,7 @@ ZONE = "topology.kubernetes.io/zone"
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow("simulate-wide", "simulate-markdown", "simulate-zone-loss")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -71,6 +71,7 @@ def test_detail_flag_does_not_change_placements(run):
     assert [(p["name"], p["node"]) for p in plain["pods"]] == [(p["name"], p["node"]) for p in detailed["pods"]]
 
 
+@pytest.mark.slow
 def test_changes_are_applied_in_command_line_order(run):
     cordoned = ("--cordon", "w1", "--uncordon", "w1")
     there = json.loads(run("simulate", *CLUSTER, "--drain", "w6", *cordoned, "-o", "json").out)
@@ -96,6 +97,7 @@ def test_patch_file_is_applied_to_workload(run, tmp_path):
     assert json.loads(result.out)["wanted"] == 1
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -127,6 +129,7 @@ def test_pod_rejected_by_api_server_exits_2(run, tmp_path):
     assert run("simulate", *CLUSTER, "-f", str(pod)).code == 2
 
 
+@pytest.mark.slow
 def test_scenario_file_gives_same_result_as_flags(run):
     by_file = json.loads(run("simulate", "--scenario", "fixtures/gate-release/room.yaml", "-o", "json").out)
     changes = ("--add-node", "like=w1=2", "--add-node", "like=w3=2", "--add-node", "like=w5=2")
@@ -198,6 +201,7 @@ def replicas(tmp_path):
     return path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "verdict", "gone"),
     [
@@ -264,6 +268,7 @@ spec: {replicas: 50, template: {spec: {containers: [{name: c, image: x}]}}}
 """
 
 
+@pytest.mark.slow
 def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     manifest = tmp_path / "fleet.yaml"
     manifest.write_text(FLEET)
@@ -273,6 +278,7 @@ def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     assert run(*arguments, "--strict-caveats").code == 2
 
 
+@pytest.mark.slow
 def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
     (tmp_path / "fleet.yaml").write_text(FLEET)
     scenario = tmp_path / "gate.yaml"

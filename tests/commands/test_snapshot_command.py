@@ -38,6 +38,7 @@ def age(text):
 
 
 class TestConvert:
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", ["s.json", "s.json.gz"])
     def test_converts_manifests_to_snapshot(self, run, name):
         assert run("snapshot", "convert", str(PLAIN), "-o", name).code == 0
@@ -71,6 +72,7 @@ class TestConvert:
         assert (result.code, result.out) == (2, "")
         assert "a directory cannot be written to stdout" in result.err
 
+    @pytest.mark.slow
     def test_redaction_replaces_names_and_writes_name_map(self, run):
         result = run("snapshot", "convert", str(PLAIN), "--redact", "names", "--names-to", "n.json", "-o", "r.json")
         assert result.code == 0
@@ -131,6 +133,7 @@ class TestInfo:
         assert ["cpu", "24", "14.2"] in lines
         assert ["memory", "96Gi", "18.2Gi"] in lines
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("output", ["table", "markdown", "html"])
     def test_huge_resource_totals_use_scientific_notation(self, run, output):
         for name, count in (("few.json", 1), ("many.json", 12)):
@@ -144,6 +147,7 @@ class TestInfo:
         assert (compared.code, compared.err) == (1, "")
         assert output == "html" or "9" * 100 not in compared.out, "a page holds the whole report as data"
 
+    @pytest.mark.slow
     def test_json_output_matches_schema(self, run):
         report = json.loads(run("snapshot", "info", str(SHOP), "-o", "json").out)
         jsonschema.validate(report, shipped_schema(SnapshotInfo))
@@ -219,6 +223,7 @@ class TestDiff:
         )
         assert f"✗ {long} and {changed} differ in 4 objects\n" in run("snapshot", "diff", str(long), changed).out
 
+    @pytest.mark.slow
     def test_json_output_matches_schema(self, run, changed):
         report = json.loads(run("snapshot", "diff", str(SHOP), changed, "-o", "json").out)
         jsonschema.validate(report, shipped_schema(SnapshotDiff))

@@ -43,6 +43,7 @@ def files():
     return sorted(path.name for path in Path().iterdir())
 
 
+@pytest.mark.slow
 def test_take_writes_snapshot_using_only_get_requests(run, server):
     result = run("snapshot", "take", "--kubeconfig", "config", "-o", "s.json.gz")
     assert (result.code, result.out) == (0, "")
@@ -81,6 +82,7 @@ def test_live_reads_keep_the_annotations_that_a_plugin_needs(run, server):
     assert not lacks_annotations("--kubeconfig", "config")
 
 
+@pytest.mark.slow
 def test_forbidden_resource_is_reported_with_rbac_hint(run, server):
     forbidden = status(403, "Forbidden", "poddisruptionbudgets.policy is forbidden")
     server.always("/apis/policy/v1/poddisruptionbudgets", forbidden)
@@ -98,6 +100,7 @@ def test_quiet_take_writes_only_snapshot_to_stdout():
     assert result.stderr == b""
 
 
+@pytest.mark.slow
 def test_redact_names_hides_node_names_and_server_url(run, server):
     result = run("snapshot", "take", "--kubeconfig", "config", "-o", "s.json", "--redact", "names")
     assert result.code == 0
@@ -167,6 +170,7 @@ class TestRbacAllowsOnlyNodesAndPods:
 
         return hook
 
+    @pytest.mark.slow
     def test_pods_with_unreadable_pvcs_are_not_evaluated_and_exit_2(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", volumes=self.VOLUMES), pod("c", cpu="1"))
         assert result.code == 2
@@ -178,6 +182,7 @@ class TestRbacAllowsOnlyNodesAndPods:
             "hint: for a snapshot, `kschedctl snapshot rbac` prints the required permissions",
         ]
 
+    @pytest.mark.slow
     def test_unschedulable_pod_exits_1_despite_unevaluated_pods(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", cpu="99"))
         assert result.code == 1
@@ -185,6 +190,7 @@ class TestRbacAllowsOnlyNodesAndPods:
         assert "warning: persistentvolumeclaims" in result.err
         assert "default/a cannot be evaluated" in result.err
 
+    @pytest.mark.slow
     def test_pods_that_need_no_other_objects_are_evaluated(self, simulate):
         result = simulate(pod("a", cpu="1"))
         assert (result.code, result.out) == (
@@ -214,6 +220,7 @@ class TestRbacAllowsOnlyOneNamespace:
         server.hook = hook
         write_list("nodes.json", [node("n1")])
 
+    @pytest.mark.slow
     def test_nodes_from_file_are_combined_with_live_pods(self, run):
         result = run("explain", "-n", "shop", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
         assert result.code == 0
@@ -228,6 +235,7 @@ class TestRbacAllowsOnlyOneNamespace:
         assert result.code == 2
         assert "the permission to list nodes is missing" in result.err
 
+    @pytest.mark.slow
     def test_snapshot_hint_works(self, run):
         command = ["snapshot", "take", "--kubeconfig", "config", "-o", "shop.json"]
         refused = run(*command)
@@ -238,6 +246,7 @@ class TestRbacAllowsOnlyOneNamespace:
         assert ("nodes", "Forbidden") in [(gap["resource"], gap["reason"]) for gap in snapshot["missing"]]
         assert [note["code"] for note in snapshot["notes"]] == ["namespace-only"]
 
+    @pytest.mark.slow
     def test_name_of_a_pod_supplies_the_namespace(self, run):
         result = run("explain", "shop/b", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
         assert json.loads(result.out)["selectedNode"] == "n1"
@@ -274,6 +283,7 @@ class TestStderr:
         assert result.returncode in (0, 1)
         assert result.stderr == f"reading context admin ({server.url})\n"
 
+    @pytest.mark.slow
     def test_failing_credential_plugin_reports_exit_code_and_stderr(self, explain, server):
         plugin = {
             "apiVersion": "client.authentication.k8s.io/v1",
@@ -288,6 +298,7 @@ class TestStderr:
         ]
         assert server.seen == []
 
+    @pytest.mark.slow
     def test_hanging_credential_plugin_times_out(self, explain):
         plugin = {
             "apiVersion": "client.authentication.k8s.io/v1",

@@ -78,13 +78,14 @@ VERBS = [
 
 @pytest.mark.parametrize("arguments", VERBS)
 class TestEveryCommand:
-    @pytest.mark.slow(keep=2)
+    @pytest.mark.slow
     def test_unknown_field_warns_once_and_adds_caveat(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
         assert (result.code, result.err) == (0, WARNING)
         (caveat,) = caveats_in(json.loads(result.out))
         assert (caveat["message"], caveat["mayChangeAnswer"]) == (CAVEAT, True)
 
+    @pytest.mark.slow(keep=1)
     def test_unknown_field_fails_strict_caveats(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
         assert result.code == 2
@@ -97,6 +98,7 @@ class TestEveryCommand:
         assert "--allow-caveat" not in result.out
 
 
+@pytest.mark.slow
 def test_no_unread_finding_is_not_repeated_as_a_caveat(run):
     Path("gate.yaml").write_text(GATE.replace("schedulable: all", "noUnread: true"))
     result = run("gate", "gate.yaml", "-c", "cluster.yaml", "--strict-caveats")

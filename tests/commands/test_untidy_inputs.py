@@ -27,12 +27,14 @@ def error_of(command):
     return cli.run(*command.split(), exit_codes=[2]).stderr
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "exit_code"), [(".#web.yaml", 0), ("api.yaml", 2)])
 def test_only_an_editors_lock_may_be_a_broken_link(name, exit_code):
     os.symlink("user@host.123", f"release/{name}")
     assert cli.run("gate", "-f", "release", "-c", "export", exit_codes=[0, 2]).exit_code == exit_code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "text", "verdict"),
     [
@@ -114,6 +116,7 @@ def test_csinode_of_another_name_is_used_or_rejected():
     assert raised.value.place.document == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "explain --autoscale"])
 def test_unknown_node_name_beside_an_autoscaler_is_a_no(command):
     node_class = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}
@@ -123,7 +126,7 @@ def test_unknown_node_name_beside_an_autoscaler_is_a_no(command):
     assert cli.run(*command.split(), "release", "-c", "export", "-ojson").report["verdict"] == "no"
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "capacity", "gate", "drain b"])
 def test_manifests_can_come_from_stdin(run, command):
     write("export/b.yaml", [m.node("b")])

@@ -24,7 +24,7 @@ def version_flag(versions: str) -> tuple[str, str]:
     return "--kubernetes-version", versions
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

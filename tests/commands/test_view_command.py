@@ -29,7 +29,7 @@ FORMATS = {"gate": ("table", "markdown", "html", "junit", "github")}
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow("explain", "drain", "capacity")
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_saved_report_renders_like_the_original_in_every_format(run, verb):
     direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "--orders", "1", "-o", form).out)
@@ -116,6 +116,7 @@ def _odd_time(report):
     report["snapshots"] = [{**report["snapshots"][0], "takenAt": "yesterday"}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "damage", "told"),
     [
@@ -141,12 +142,14 @@ def test_inconsistent_edited_report_is_rejected(run, command, damage, told):
     assert "internal error" not in result.err
 
 
+@pytest.mark.slow
 def test_list_of_mixed_report_kinds_is_rejected(run):
     kinds = [json.loads(run(verb, *VERBS[verb], "-o", "json").out) for verb in ("drain", "capacity")]
     text = json.dumps({"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": kinds})
     assert run("view", "-", stdin=text.encode()).code == 2
 
 
+@pytest.mark.slow
 def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypatch):
     """Names cannot close the script element that embeds the report."""
     write_hostile_inputs(tmp_path, "</script><!-- \u2028 &lt; \\u003c")
@@ -156,7 +159,7 @@ def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypat
     assert run("view", "-", "-o", "json", stdin=page).out == run(*command, "-o", "json").out
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("opens", [True, False])
 @pytest.mark.parametrize("verb", ["view", "drain"])
 def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb, opens):
@@ -178,6 +181,7 @@ def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb
     assert str(page) in result.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [("view", "-", "-o", "table"), ("drain", *VERBS["drain"], "-o", "json")], ids=["view", "drain"]
 )

@@ -114,6 +114,7 @@ def run_line(run, tmp_path, monkeypatch):
     return lambda line: astuple(run(*shlex.split(line)))
 
 
+@pytest.mark.slow("view reports/check.json -o html", "view reports/check.json -o markdown")
 @pytest.mark.parametrize(("line", "expected_code", "expected"), COMMANDS, ids=[line for line, *_ in COMMANDS])
 def test_command_keeps_its_result(run_line, line, expected_code, expected):
     code, out, err = run_line(line)
@@ -142,7 +143,7 @@ def test_action_keeps_its_inputs():
     assert_nothing_lost(record("action.json"), action_keys(yaml.safe_load((ROOT / "action.yml").read_text())))
 
 
-@pytest.mark.slow("fixes.py")
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::ResourceWarning")  # the programs leave pipes open until they exit
 @pytest.mark.parametrize("name", ["assistant.py", "completing.py", "fixes.py", "metrics.py", "rendering.py"])
 def test_assertions_of_recorded_program_hold(run_line, monkeypatch, name):

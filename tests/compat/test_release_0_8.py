@@ -14,6 +14,7 @@ def reports(arguments, objects):
     return report.get("items", [report])
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("namespace", ["no", "node", "nodes"])
 @pytest.mark.parametrize(
     ("arguments", "kinds"),

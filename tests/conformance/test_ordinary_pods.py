@@ -1,5 +1,6 @@
 """The shortcut for ordinary pods finds the feasible and the best nodes that kube-scheduler recorded."""
 
+import pytest
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
@@ -35,6 +36,7 @@ def compare(case, shortcuts):
     return count
 
 
+@pytest.mark.slow
 def test_goldens_hold_through_the_shortcut(sample, monkeypatch):
     select = OrdinaryPods.select
     shortcuts = []

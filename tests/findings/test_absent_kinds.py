@@ -167,12 +167,13 @@ EXPLAINED = [
 
 
 class TestExplain:
-    @pytest.mark.slow(keep=3)
+    @pytest.mark.slow
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
     def test_absent_kind_is_a_caveat_only_if_the_pod_depends_on_it(self, load, objects, candidate, expected):
         answer = explain_pod(load(*NODES, *objects), made(candidate))
         assert absent_kinds(answer.cluster) == expected
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
     def test_cluster_built_in_python_has_no_absent_kind_caveats(self, objects, candidate, expected):
         cluster = Cluster([made(item) for item in [*NODES, *objects]], scheduler_of())
@@ -257,6 +258,7 @@ class TestManyPods:
     def test_absent_pdbs_are_a_caveat_if_drain_evicts_pods(self, load, objects, expected):
         assert absent_kinds(drain(load(*NODES, *objects), DrainQuestion(nodes=["a"])).cluster) == expected
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("change", "expected"),
         [

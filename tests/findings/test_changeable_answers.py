@@ -41,13 +41,14 @@ UNCOUNTED = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(("cluster", "release", "exit_code"), UNCOUNTED.values(), ids=UNCOUNTED)
 def test_uncounted_pods_cure_no_lack_of_resources(command, cluster, release, exit_code):
     assert strict(command, cluster, release).exit_code == exit_code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "errors"), [(9000, 0), (100, 1)])
 def test_junit_agrees_with_the_exit_code(cpu, errors):
     assert f'errors="{errors}"' in strict("gate", [], [web(cpu), FLEET], "-o", "junit").stdout
@@ -68,7 +69,7 @@ COUNTED_TWICE = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "exit_code"), COUNTED_TWICE.values(), ids=COUNTED_TWICE)
 def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     running = patched(BOAT, metadata={"labels": {"app": "boat", "serving.knative.dev/service": "boat"}})
@@ -78,6 +79,7 @@ def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     assert result.exit_code == exit_code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("options", ["", "--strict-caveats", "-q", "-o markdown"])
 @pytest.mark.parametrize("manifest", [FLEET, m.manifest("helm.toolkit.fluxcd.io/v2", "HelmRelease", "app", "shop")])
 def test_unevaluated_release_is_not_said_to_fit(manifest, options):

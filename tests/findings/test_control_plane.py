@@ -58,7 +58,7 @@ STATES = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STATES)
 def test_release_depends_on_a_working_control_plane(run_on, name):
     objects, weight = STATES[name]
@@ -66,7 +66,7 @@ def test_release_depends_on_a_working_control_plane(run_on, name):
     assert weights(json.loads(out)) == [weight] * bool(weight)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("stopped", [SCHEDULER, MANAGER])
 def test_every_command_has_the_check(run_on, command, stopped):
     leases = [s.lease(name, 20 * (name == stopped)) for name in (SCHEDULER, MANAGER)]
@@ -74,6 +74,7 @@ def test_every_command_has_the_check(run_on, command, stopped):
     assert (code, weights(json.loads(out))) == (1, ["blocker"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("stopped", "manifest"),
     [
@@ -88,6 +89,7 @@ def test_pods_that_do_not_need_the_component_are_not_concerned(run_on, stopped, 
     assert weights(json.loads(out)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("skew_minutes", [-30, 0, 9])
 def test_clock_of_the_machine_that_takes_a_snapshot_may_differ(skew_minutes):
@@ -99,6 +101,7 @@ def test_clock_of_the_machine_that_takes_a_snapshot_may_differ(skew_minutes):
     assert weights(cli.run("simulate", "-c", "snapshot.json", "-f", "m.json", "-o", "json").report) == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(("age", "codes"), [(5, ["control-plane-stalled"]), (0, [])])
 def test_explain_lists_the_workloads_that_wait_for_the_controller_manager(age, codes):

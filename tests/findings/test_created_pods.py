@@ -60,6 +60,7 @@ def caveat_counts(summary):
     return codes.count("multi-attach"), codes.count("namespace-node-selector")
 
 
+@pytest.mark.slow
 def test_explain_warns_of_multi_attach_and_namespace_node_selector(cluster, manifests):
     assert [caveat_counts(answer.cluster) for answer in explain(cluster, *manifests)] == [(1, 1), (1, 1)]
 
@@ -79,6 +80,7 @@ def test_drained_pod_gets_no_multi_attach_warning_for_its_own_pvc(cluster):
 BESIDE_WEB = {"labelSelector": m.selector("web"), "topologyKey": m.HOSTNAME}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("replicas", "fields", "verdict"),

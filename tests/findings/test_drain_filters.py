@@ -27,6 +27,7 @@ def drain(run_on, objects, *flags):
     return outcome(run_on, "drain", [*BASE, *objects], [], *flags)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", [{}, {"medium": "Memory"}])
 def test_empty_dir_is_a_note_unless_its_data_must_be_kept(run_on, source):
     web = live_deployment(spec=with_empty_dir(**source))
@@ -48,12 +49,14 @@ def test_empty_dir_of_a_pod_that_stays_or_has_finished_does_not_count(run_on):
     assert drain(run_on, objects, KEEP_DATA) == YES
 
 
+@pytest.mark.slow
 def test_daemon_set_pod_blocks_unless_it_is_ignored(run_on):
     assert drain(run_on, [AGENT, agent_pod()], KEEP_DAEMON_SETS) == REFUSED
     assert drain(run_on, [AGENT, agent_pod()], "--ignore-daemonsets=true") == YES
     assert drain(run_on, live_deployment(), KEEP_DAEMON_SETS) == YES
 
 
+@pytest.mark.slow
 def test_pod_of_a_deleted_daemon_set_needs_force(run_on):
     other = m.workload("DaemonSet", "other", m.pod_spec(10, nodeSelector={m.HOSTNAME: "none"}))
     custom = custom_pod(AGENT | {"apiVersion": "apps.kruise.io/v1alpha1"}, "custom", "a1")
@@ -77,7 +80,7 @@ def labeled(name):
     return node
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "nodes"),
     [
@@ -105,6 +108,7 @@ def test_every_form_of_selector_selects_nodes(run_on, arguments, nodes):
     assert json.loads(out)["nodes"] == nodes.split()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("selector", ["app:web", "app=w*b", "app>x", "app<", "app in (a b)", "app=web,", "a/b/c"])
 def test_selector_that_kubectl_refuses_is_an_error(run_on, selector):
     assert run_on("drain", [*BASE, *live_deployment()], [], "a1", "--pod-selector", selector) == (2, "")

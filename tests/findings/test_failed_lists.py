@@ -102,7 +102,7 @@ def doubts(report):
     return " ".join(finding["message"] for finding in findings if finding["code"] == "kind-missing")
 
 
-@pytest.mark.slow("check", "shrink", keep=3)
+@pytest.mark.slow("check", "plan")
 @pytest.mark.parametrize("name", HEALTHY)
 def test_failed_lists_of_other_kinds_leave_a_firm_yes(name):
     case, needed = HEALTHY[name]
@@ -111,7 +111,7 @@ def test_failed_lists_of_other_kinds_leave_a_firm_yes(name):
     assert (doubts(result.report), result.report["verdict"], result.exit_code) == ("", "yes", 0)
 
 
-@pytest.mark.slow("check", "scale", "shrink", "explain nothing", keep=4)
+@pytest.mark.slow("check", "scaled to zero", "service", "settings")
 @pytest.mark.parametrize("name", HEALTHY | REFERENCES)
 def test_failed_lists_of_needed_kinds_are_named(name):
     case, needed = (HEALTHY | REFERENCES)[name]
@@ -128,7 +128,7 @@ def test_every_kind_has_a_role_and_a_case():
     assert set().union(*(needed for _, needed in (HEALTHY | REFERENCES).values())) == set(OPTIONAL_KINDS)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("check_id", CASES)
 def test_no_failed_list_changes_a_verdict_unnoticed(check_id):
     for name, (_, case) in CASES[check_id].items():

@@ -44,7 +44,7 @@ PROVISIONERS = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "cluster", "release", "is_doubted"), PROVISIONERS.values(), ids=PROVISIONERS)
 def test_provisioner_needs_a_sign(name, cluster, release, is_doubted):
     assert doubts(cluster, [storage_class(name), claim(), WEB, *release]) == ["pvc-not-provisioned"] * is_doubted

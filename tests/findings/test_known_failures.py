@@ -70,7 +70,7 @@ def weights(report, code):
     return {finding["weight"] for finding in report["findings"] if finding["code"] == code}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
@@ -85,14 +85,14 @@ def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, cod
     assert [finding["accepted"] for finding in report["findings"] if finding["code"] == code] == [True]
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_healthy_twin_passes_in_strict_mode(report_of, command, code):
     exit_code, report = report_of(command, BLOCKERS[code][1], "--strict-caveats")
     assert (exit_code, report["verdict"], weights(report, code)) == (0, "yes", set())
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "stage", "workload", "blocker"),
     [
@@ -116,6 +116,7 @@ def test_blocked_workload_names_the_stage_and_the_object(report_of, code, stage,
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "sweep", "explain", "preempt", "capacity", "plan"])
 def test_no_from_the_simulation_is_a_finding_too(report_of, command):
     _, report = report_of(command, Input([], [m.pod("huge", m.pod_spec(64_000))]))
@@ -147,6 +148,7 @@ def test_namespace_is_not_proven_missing_by_a_partial_list(run_on):
     assert weights(json.loads(out), "namespace-missing") == {"unknown"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
@@ -160,6 +162,7 @@ def test_multi_attach_blocks_only_volumes_that_attach(report_of, source, expecte
     assert weights(report_of("simulate", Input(volume(**source), [READER]))[1], "multi-attach") == expected
 
 
+@pytest.mark.slow
 def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(report_of):
     cluster = [*volume(attach_required=True)[:-1], *web(SPEC | MOUNTS)]
     update = m.deployment("web", 1, READER["spec"], strategy={"type": "Recreate"})
@@ -167,13 +170,14 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
     assert report_of("simulate", Input(cluster, [update]), "--strict-caveats")[0] == 0
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
 def test_job_that_a_disruption_would_fail_blocks_the_gate(run_given, expectations, backoff_limit, expected):
     assert run_given("gate", Input(job(backoff_limit), [PROBE]), expectations=expectations)[0] == expected
 
 
+@pytest.mark.slow
 def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):
     failing = BLOCKERS["pod-security"][0]
     failures = ElementTree.fromstring(run_given("gate", failing, "-o", "junit")[1]).findall(".//failure")
@@ -190,6 +194,7 @@ def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):
     assert [line.split(",")[0] for line in errors] == ["::error file=m.json"]
 
 
+@pytest.mark.slow
 def test_python_api_accepts_a_blocker_per_cluster(run_given):
     run_given("simulate", BLOCKERS["pod-security"][0])
     cluster = kschedctl.Cluster.load("c.json")
@@ -198,6 +203,7 @@ def test_python_api_accepts_a_blocker_per_cluster(run_given):
     assert [kschedctl.simulate(given, request).verdict for given in (accepting, cluster)] == ["yes", "no"]
 
 
+@pytest.mark.slow
 def test_drain_takes_the_shared_options(run_given):
     run_given("simulate", Input(web(), [m.deployment("api", 1, m.pod_spec(7500))]))
     cluster = kschedctl.Cluster.load("c.json").with_allowed_caveats("kind-absent")
@@ -205,6 +211,7 @@ def test_drain_takes_the_shared_options(run_given):
     assert [kschedctl.drain(cluster, request).verdict for request in requests] == ["yes", "no"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kubelets", "simulated", "weight"),
     [
@@ -222,6 +229,7 @@ def test_newest_kubelet_stands_in_for_a_missing_version(run_on, kubelets, simula
     assert (weights(report, "version-assumed"), weights(report, "unknown-version")) == (weight, set())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("writer", "manifest", "expected"),
     [
@@ -245,6 +253,7 @@ def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(run_given
     assert {finding.weight for finding in report.findings if finding.code == "kind-not-stored"} == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("status", "expected"), [({}, {"note"}), ({"disruptionsAllowed": 0}, set())])
 def test_preemption_reports_a_pdb_without_a_status(report_of, status, expected):
     cluster = [*web(), m.pdb("web", maxUnavailable=1) | {"status": status}, m.priority_class("urgent", 1000)]

@@ -55,6 +55,7 @@ def explained(cluster, candidate):
 
 
 class TestCaveats:
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("kind", "fields"),
         [
@@ -127,6 +128,7 @@ class TestNotEvaluated:
         )
         assert verdict(report) == "default/p cannot be evaluated: objects that it depends on could not be read"
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("missing", "fields"),
         [

@@ -58,7 +58,7 @@ def files(in_tmp_path):
         Path(name).write_text(json.dumps(data))
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", PARTIAL)
 @pytest.mark.parametrize(
     "command",
@@ -82,7 +82,7 @@ def test_every_command_reports_partial_input_caveat(run, command, code):
     assert (f'"code": "{code}"' in result.out) == (command != "plan --shrink")  # which refuses to make a report
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("code", [*PARTIAL, "directories-left-out", "whole"])
 def test_caveat_survives_a_chain_of_conversions(run, code):
     source = code
@@ -95,6 +95,7 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
         assert (result.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("declared", "conversions", "exit_code"),
     [
@@ -126,6 +127,7 @@ def test_keep_annotation_wildcard_drops_last_applied_configuration(run):
     assert ("kept-value" in result.out, "hunter2" in result.out) == (True, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "key", ["karpenter.sh/do-not-disrupt", "cluster-autoscaler.kubernetes.io/scale-down-disabled"]
 )

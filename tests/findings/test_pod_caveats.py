@@ -25,6 +25,7 @@ def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, com
     assert "keda-fallback" not in caveats(report)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_new_memory_request_in_millibytes_is_a_strict_mode_caveat(ask, command):
     code, report = ask(f"{command} m.json -c c.json", c=[*nodes(), *running()], m=deployment(2, pod=TYPO))
@@ -38,6 +39,7 @@ def test_existing_millibyte_request_does_not_fail_a_drain(ask):
     assert "memory-in-millibytes" not in caveats(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("image", "counts"), [("example.com/app:2", False), ("example.com/other:1", True)])
 def test_new_image_tag_does_not_make_a_millibyte_request_new(ask, image, counts):
     old, new = ({"containers": [TYPO["containers"][0] | {"image": name}]} for name in ("example.com/app:1", image))

@@ -76,6 +76,7 @@ def test_omitted_field_is_decided(form, kind, spec, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["dump", "snapshot"])
 @pytest.mark.parametrize(("prefix", "expected"), [("mirror.", {"blocker"}), ("example.", set())])
 def test_parameter_is_decided(form, prefix, expected):
@@ -163,6 +164,7 @@ def test_missing_cel_library_gives_an_unknown(monkeypatch):
     assert weights("drain", "a1") == weights("check") == {"unknown"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kept", "resource", "expression", "expected"),
     [
@@ -179,6 +181,7 @@ def test_failed_list_counts_if_its_counterpart_was_read(kept, resource, expressi
     assert weights("drain", "a1") == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resource", "field"),
     [("runtimeclasses.node.k8s.io", "runtimeClassName"), ("priorityclasses.scheduling.k8s.io", "priorityClassName")],
@@ -190,6 +193,7 @@ def test_failed_list_of_classes_counts_if_a_new_pod_names_one(resource, field, i
     assert ("unknown" in weights("drain", "a1", code="kind-missing")) == is_named
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
 def test_large_list_is_read_again_and_reaches_workers(dump):
     padding = m.manifest("v1", "ConfigMap", "padding", m.NAMESPACE, data={"text": "x" * 40_000})
@@ -199,6 +203,7 @@ def test_large_list_is_read_again_and_reaches_workers(dump):
     assert full_objects.find(("Deployment", m.NAMESPACE, "web"))["spec"]["template"]["spec"] == PROBED
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("comment", "is_managed", "expected"),
     [("", False, {"blocker"}), ("# Source: web/templates/web.yaml", False, {"unknown"}), ("", True, set())],
@@ -212,6 +217,7 @@ def test_deploy_tool_adds_its_metadata(comment, is_managed, expected):
     assert weights("gate", "-f", "m.yaml") == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("kind", "expected"), [("ResourceQuota", {"unknown"}), ("NetworkPolicy", set())])
 def test_policy_engine_may_generate_a_quota(kind, expected):
     store([], "dump")

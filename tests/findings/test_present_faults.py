@@ -29,6 +29,7 @@ def ended_pod(owner, phase, minutes):
     return s.pod(name, owner, phase=phase, ready=False, deletionTimestamp=s.ago(minutes))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "explain sts/db -n shop", "simulate"])
 @pytest.mark.parametrize("phase", ["Failed", "Succeeded"])
 def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
@@ -37,6 +38,7 @@ def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
     assert [entry["cause"]["code"] for entry in result.report["blocked"]] == ["old-pod-terminating"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minutes", "exit_code"), [(20, 2), (0, 0)])
 @pytest.mark.parametrize("phase", ["Failed", "Running"])
 def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code):
@@ -44,6 +46,7 @@ def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code
     assert strict_exit_code(Case("gate", [*BASE, DB, ended_pod(DB, phase, minutes)], [release])) == exit_code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "objects",
     [
@@ -65,6 +68,7 @@ def rollout(minutes):
     return [*BASE, s.LIVE, s.LIVE_RS, old_set, s.pod("web-1", old_set), new_pod]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minutes", "completes"), [(8, False), (0, True)])
 def test_rollout_that_waits_for_a_slow_pod_is_not_said_to_complete(minutes, completes):
     text = screen(Case("simulate", rollout(minutes)))
@@ -72,6 +76,7 @@ def test_rollout_that_waits_for_a_slow_pod_is_not_said_to_complete(minutes, comp
     assert "lacks pods" not in text
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("minutes", "release", "exit_code"),
     [
@@ -123,6 +128,7 @@ def test_multi_attach_event_does_not_count_on_the_node_of_the_volume(cordoned, i
     assert all(finding["code"] != "recorded-start-failure" for finding in report["findings"]) == is_repaired
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_job", [True, False])
 def test_empty_volume_for_a_job_is_conditional(is_job):
     spec = s.with_pvc("gone")
@@ -143,6 +149,7 @@ def waiting_for_karpenter(state, spec):
     return [deployment, replica_set, controller, large, large_set, s.unschedulable("big", large_set)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("state", "is_unexplained"), [("CrashLoopBackOff", False), (None, True)])
 def test_crash_of_the_autoscaler_explains_the_wait_for_a_node(state, is_unexplained):
     release = [m.deployment("karpenter", 1, karpenter_spec(2))]
@@ -153,6 +160,7 @@ def test_crash_of_the_autoscaler_explains_the_wait_for_a_node(state, is_unexplai
     assert any("has arrived" in finding["message"] for finding in report["findings"]) == is_unexplained
 
 
+@pytest.mark.slow
 def test_first_step_is_for_the_workload_that_others_wait_for():
     objects = [*s.BASE, pool(), *waiting_for_karpenter("CrashLoopBackOff", m.pod_spec(3950))]
     assert "Next step: read the logs" in screen(Case("explain", objects))

@@ -32,7 +32,7 @@ def tainted(name, taint):
     return m.node(name) | {"spec": {"taints": [taint]}}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("node", "fields", "is_reported"),
@@ -50,6 +50,7 @@ def test_release_reports_nodes_that_a_daemon_set_may_miss(run_on, question, node
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 def test_release_fails_if_taints_keep_a_daemon_set_off_all_its_nodes(run_on, question):
     agent = m.workload("DaemonSet", "agent", SPEC | {"nodeSelector": {"pool": "batch"}})
@@ -144,6 +145,7 @@ def test_redacted_snapshot_keeps_the_preemption(run, capsys, fields):
     assert list(map(len, objects_of(report, "recently-preempted"))) == [2]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("replicas", "start", "name"), [(2, 0, "db-2"), (2, 5, "db-7"), (0, 0, "db-0")])
 def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas, start, name):
     owner = m.stateful_set("db", replicas, SPEC, ordinals={"start": start})
@@ -152,6 +154,7 @@ def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas,
     assert (code, report["pod"]["name"], report["pod"]["runningOn"]) == (0, name, None)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("nodes", "flags", "is_lost"),
     [

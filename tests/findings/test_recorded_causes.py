@@ -24,6 +24,7 @@ def webhook(**fields):
     return m.manifest("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "bind", webhooks=webhooks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifests", "exit_code", "weights"),
     [
@@ -39,6 +40,7 @@ def test_webhook_that_fails_bindings_blocks_until_it_is_changed(run_on, manifest
     assert (code, [finding["weight"] for finding in recorded(out)]) == (exit_code, weights)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("phase", "holder", "field"),
     [

@@ -90,7 +90,7 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -100,7 +100,7 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
     assert quote in finding["message"]
 
 
-@pytest.mark.slow(keep=9)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run_on, command, name):
@@ -114,6 +114,7 @@ def test_any_reason_of_pods_that_never_ran_is_a_rejection(run_on):
     assert [finding["code"] for finding in recorded(out)] == ["recorded-start-failure"]
 
 
+@pytest.mark.slow
 def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on):
     objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
     assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
@@ -121,6 +122,7 @@ def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on
     assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, None])
 def test_displaced_pods_depend_on_the_node_that_they_would_move_to(run_on, expectation):
     objects = [*BASE[:-4], *BASE[-3:], s.node("a2"), s.pod("old-1", s.deployment("old")[1], on="a2"), LIVE, LIVE_RS]
@@ -187,7 +189,7 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
     assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
@@ -211,7 +213,7 @@ def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, reco
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [
@@ -239,6 +241,7 @@ def test_refusal_names_the_injector_of_a_container(container, injector, tmp_path
     assert f"{injector} injects it" in out if injector else "injects it" not in out
 
 
+@pytest.mark.slow
 def test_refusal_that_names_no_node_group_is_not_attributed_to_one(run_on):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / "cluster-autoscaler.yaml").read_text()) if obj]
     objects += [s.node("clock", tainted=True), WAITING, DECLINED]
@@ -261,6 +264,7 @@ def namespaces_behind_webhook(**labels_of_other):
 DENIED_BY_GUARD = 'admission webhook "guard.example.com" denied the request: set an owner'
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("message", "guard", "later_pods_in", "verdict"),
     [

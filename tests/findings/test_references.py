@@ -76,7 +76,7 @@ def test_required_references(spec, expected):
     assert required_references({"spec": spec}) == expected
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
     assert strict_outcome(LISTS, [api(kind)], command=command) == BLOCKED
@@ -84,6 +84,7 @@ def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
     assert strict_outcome(LISTS, [api(kind), named(kind)], command=command) == PASSES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_namespace_must_match_unless_the_manifest_has_none(strict_outcome, kind):
     assert (
@@ -93,6 +94,7 @@ def test_namespace_must_match_unless_the_manifest_has_none(strict_outcome, kind)
     assert strict_outcome(LISTS, [api(kind), named(kind, namespace=None)]) == PASSES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "expected"), [("ServiceAccount", UNKNOWN), ("ConfigMap", NOTED), ("Secret", NOTED)])
 def test_unlisted_kind_is_proven_by_a_running_pod(strict_outcome, kind, expected):
     assert strict_outcome(web(), [api(kind)]) == expected
@@ -112,6 +114,7 @@ def test_default_output_shows_the_note(run_on):
     assert "Secret shop/orders" in run_on("gate", BASE, [api("Secret")])[1]
 
 
+@pytest.mark.slow
 def test_custom_resource_may_create_it(strict_outcome, run_on):
     def creator(**spec):
         return m.manifest("cert-manager.io/v1", "Certificate", "tls", m.NAMESPACE, spec=spec)
@@ -141,7 +144,7 @@ def test_new_namespace_gets_what_all_others_have(strict_outcome, name, expected)
     )
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "late"), [("ServiceAccount", BLOCKED), ("ConfigMap", BLOCKED), ("Secret", UNKNOWN)])
 def test_order_of_the_release(strict_outcome, kind, late):
     job = m.workload("Job", "migrate", NEEDS[kind] | {"restartPolicy": "Never"}) | {"apiVersion": "batch/v1"}
@@ -164,7 +167,7 @@ def test_order_of_the_release(strict_outcome, kind, late):
     assert strict_outcome(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
 def test_pruned_object(strict_outcome, run, kind, annotations, expected):
@@ -176,7 +179,7 @@ def test_pruned_object(strict_outcome, run, kind, annotations, expected):
         assert outcome(done.code, done.out) == result
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
 def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
@@ -188,7 +191,7 @@ def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
     assert strict_outcome(cluster, [PROBE], **question)[1] == set()
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]
@@ -196,7 +199,7 @@ def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     assert strict_outcome(cluster, [m.deployment("web", 2, SPEC)], command=command)[1] == set()
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("redact", [(), ("--redact", "names")])
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_snapshot_keeps_names_and_references(strict_outcome, run, kind, redact):
@@ -210,6 +213,7 @@ def test_snapshot_keeps_names_and_references(strict_outcome, run, kind, redact):
         assert outcome(done.code, done.out)[1] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_redacted_names_prove_no_absence(strict_outcome, run, kind):
     cluster = [named(obj["kind"], obj["metadata"]["name"], "default") for obj in (*LISTS, named(kind))]
@@ -227,6 +231,7 @@ def test_snapshot_recognizes_a_secret_without_its_name(strict_outcome, run):
     assert outcome(done.code, done.out) == PASSES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", NEEDS)
 def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run, kind):
     strict_outcome(web(NEEDS[kind]), [m.deployment("web", 1, NEEDS[kind]), api(kind)])
@@ -243,6 +248,7 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run,
     assert (outcome(done.code, done.out), json.loads(done.out)["wanted"]) == (PASSES, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("field", "known"),

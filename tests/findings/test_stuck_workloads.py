@@ -132,7 +132,7 @@ def shortfalls(path):
     return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", STUCK)
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run, name):
     objects, expected = STUCK[name]
@@ -148,6 +148,7 @@ def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run,
     assert (done.code, done.out[0]) == (1, "✗")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", UNCERTAIN)
 def test_state_that_may_be_intended_is_an_unknown(run, name):
     path = cluster_file(UNCERTAIN[name])
@@ -191,7 +192,6 @@ def incident():
     return [*objects, gated, DB, s.pod("db-0", DB, on="", spec=s.with_pvc("data")), s.job("j", conditions=FAILED)]
 
 
-@pytest.mark.slow
 def test_many_workloads_fit_one_screen(run, golden):
     done = run("explain", "-c", cluster_file(incident()))
     assert done.code == 1
@@ -277,6 +277,7 @@ def fixes_in(run, *arguments):
     return [fix for item in report.get("items", [report]) for fix in item["fixes"]] + report.get("fixes", [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("selection", [(), ("deploy/web", "-n", "shop")], ids=["all", "named"])
 @pytest.mark.parametrize("refusal", REFUSALS_ON_RECORD)
 def test_more_nodes_do_not_fix_a_refusal_that_only_the_cluster_has_recorded(run, refusal, selection):
@@ -284,6 +285,7 @@ def test_more_nodes_do_not_fix_a_refusal_that_only_the_cluster_has_recorded(run,
     assert [fix for fix in fixes_in(run, "explain", *selection, "-c", path) if fix["helps"]] == []
 
 
+@pytest.mark.slow
 def test_later_replicas_of_a_stateful_set_do_not_stand_in_for_its_recorded_refusal(run):
     database = s.observed(m.stateful_set("db", 5, TOO_LARGE_TOGETHER, namespace=m.NAMESPACE), replicas=0)
     path = cluster_file([database, refused(database)])
@@ -291,6 +293,7 @@ def test_later_replicas_of_a_stateful_set_do_not_stand_in_for_its_recorded_refus
     assert [fix for fix in fixes_in(run, "explain", "-c", path) if fix["helps"]] == []
 
 
+@pytest.mark.slow
 def test_more_nodes_do_not_finish_a_rollout_whose_pod_is_not_ready(run):
     web, replica_set = s.deployment("web", 4, TOO_LARGE_TOGETHER, conditions=STALLED)
     path = cluster_file([web, replica_set, s.pod("web-1", replica_set, ready=False)])
@@ -298,6 +301,7 @@ def test_more_nodes_do_not_finish_a_rollout_whose_pod_is_not_ready(run):
     assert {fix["proof"] for fix in report["fixes"]} == {"partial"}
 
 
+@pytest.mark.slow
 def test_fix_for_a_reproduced_refusal_also_adds_the_nodes_that_the_pods_need(run):
     failure = REFUSALS_ON_RECORD["quota that the input lacks"]
     path = cluster_file([*s.deployment("web", 5, TOO_LARGE_TOGETHER, failure=failure), m.quota({"requests.cpu": "1"})])

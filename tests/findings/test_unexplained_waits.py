@@ -80,7 +80,7 @@ TWINS = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("name", TWINS)
 def test_only_the_healthy_twin_passes(name, command):
@@ -123,6 +123,7 @@ def test_recorded_rejection_gets_the_step_of_its_reason(reason):
     assert KUBELET_REJECTIONS[reason].next_step in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "has_effect"), [([], False), (["--delete", "statefulset/db"], True)])
 def test_recreating_an_unchanged_workload_has_an_effect(options, has_effect):
     cluster = [*NODES, DB, *(s.pod(f"db-{ordinal}", DB) for ordinal in range(3))]

@@ -85,6 +85,7 @@ def test_fix_in_the_middle_of_a_stuck_surge(run_on, kind, make_spec, fix):
         assert code == (fix == "none"), out
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "code"), [("OrderedReady", 1), ("Parallel", 0)])
 @pytest.mark.parametrize("version", [1, 3], ids=["rollback", "template"])
 def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, code, version):
@@ -96,7 +97,7 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, c
     assert run_on("simulate", cluster, [database(spec(100, version))])[0] == code
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [
@@ -114,6 +115,7 @@ def test_template_that_does_not_roll_is_tried(run_on, kind, fields, cpu, quota):
     assert result_of(run_on, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == (0, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("suspend", "expected"), [(False, 1), (True, 2)])
 def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
     def cron_job(cpu):
@@ -137,7 +139,7 @@ def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
         )[0] == code, result[1]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("tolerates", [True, False])
 def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])

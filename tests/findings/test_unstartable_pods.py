@@ -12,6 +12,7 @@ from tests.support.check_clusters import app
 WITHOUT_TAG = web(**container(image="example.com/app:"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "capacity", "capacity --target 2", "plan"])
 def test_every_command_blames_the_mistake_and_not_the_nodes(in_tmp_path, command):
     report = cli.ask_json(f"{command} --no-fixes", NODES, [WITHOUT_TAG]).report
@@ -20,6 +21,7 @@ def test_every_command_blames_the_mistake_and_not_the_nodes(in_tmp_path, command
     assert [entry["cause"]["code"] for entry in report["blocked"]] == ["pod-cannot-start"]
 
 
+@pytest.mark.slow
 def test_fix_restores_the_image_that_runs(in_tmp_path):
     fix = cli.ask_json("gate", [*NODES, *app("web", "a1")], [WITHOUT_TAG]).report["fixes"][0]
 

@@ -61,6 +61,7 @@ def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
 REDACT = "--redact", "names"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "fields", "expected"),
     [(80, {"newerField": [1]}, REJECTED), ("80", {"newerField": [1]}, (2, {"apply-may-fail"})), ("80", {}, YES)],
@@ -89,6 +90,7 @@ def queued(obj, queue="a", **annotations):
     return obj
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("release", "is_refused"),
     [
@@ -107,6 +109,7 @@ def test_kueue_refuses_updates(run_on, release, is_refused):
     assert ("apply-rejected" in outcome(run_on, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("version", "fields", "annotations", "is_unknown"),
     [

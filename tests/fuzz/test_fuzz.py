@@ -23,7 +23,7 @@ def _without_time_limits(monkeypatch, retry_clock):
         monkeypatch.setattr(f"{__package__}.{module}.limited", lambda seconds: max_calls(10_000_000))
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", generators())
 def test_fuzzed_inputs_cause_no_crash_or_invariant_violation(tmp_path, monkeypatch, sample_size, name):
     monkeypatch.chdir(tmp_path)
@@ -45,6 +45,7 @@ def test_enough_fuzzed_inputs_pass_validation(tmp_path, monkeypatch, name):
     assert tally.findings == []
 
 
+@pytest.mark.slow
 def test_same_seed_generates_same_input():
     def made(number):
         rng = random.Random(number)
@@ -56,6 +57,7 @@ def test_same_seed_generates_same_input():
     assert made(7) != made(8)
 
 
+@pytest.mark.slow
 def test_mutator_handles_struct_types_without_fields():
     group = {
         "apiVersion": "scheduling.k8s.io/v1alpha2",
@@ -86,6 +88,7 @@ def test_fuzzer_detects_crashes_hangs_and_unescaped_output(done, output, what):
     assert violations(done, output) == what
 
 
+@pytest.mark.slow
 def test_fuzzer_cli_reruns_a_single_input_by_number(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert main(["--only", "bytes", "--number", "17"]) == 0

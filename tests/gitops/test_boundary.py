@@ -158,6 +158,7 @@ def outside():
     return write_checkout("private", DATA)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -175,6 +176,7 @@ def test_route_works_only_within_the_repository(name, outside):
     assert_refused(route(Path("../.git")) | data_in(".git"))
 
 
+@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("name", REFUSED_ROUTES)
 def test_reference_is_refused_before_a_program_reads_it(name, outside):
     assert_refused(REFUSED_ROUTES[name](outside))
@@ -194,6 +196,7 @@ def test_patched_plugin_reads_only_its_own_directory(outside):
     assert WORD in output_of(files("settings.env") | {"apps/settings.env": DATA["settings.env"]})
 
 
+@pytest.mark.slow
 @NEEDS_KUSTOMIZE
 def test_unused_links_and_paths_in_values_do_no_harm(outside):
     patch = json.dumps(deployment(args=["/src/.git/config", WORD]), indent=1)
@@ -228,6 +231,7 @@ def test_fetched_source_is_confined_too(outside, monkeypatch):
     assert ("name: db" in output, "bad/web.yaml leads outside" in output, WORD in output) == (True, True, False)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "url", [f"https://{WORD}@git.example/a", f"https://ci:a/{WORD}@git.example/a", f"https://git.example/a?key={WORD}"]
 )

@@ -29,6 +29,7 @@ def copies(layout, first, second):
     return files | {first_name: [first], second_name: [second]}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_conflict_is_an_error_unless_the_base_has_it(layout):
     conflicting = copies(layout, deployment(cpu="9"), deployment())
@@ -41,11 +42,13 @@ def test_conflict_is_an_error_unless_the_base_has_it(layout):
     assert "the base has the same copies" in render(WITH_BASE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_identical_copies_count_once(layout):
     assert RenderedChange({}, copies(layout, deployment(), deployment())).gate()["verdict"] == "yes"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_copy_that_remains_of_a_conflict_is_evaluated(layout):
     large = deployment(cpu="9")
@@ -103,6 +106,7 @@ def test_path_needs_objects_in_one_revision(name):
     render(WITH_BASE)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("text", "line"),
     [("a: b: c", 10), (ALIASES, 16), ("a: " + "[" * 100_000, 10), ("a: &a [*a]", 10)],

@@ -42,6 +42,7 @@ def output_of(line):
     return result.stderr + "".join(path.read_text() for path in Path("../out").glob("head/*"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "option", "text"),
     [*EFFECTS, *(pytest.param(*row, marks=[NEEDS_HELM, pytest.mark.slow]) for row in CHART_EFFECTS)],

@@ -93,7 +93,7 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [
@@ -121,7 +121,7 @@ def test_all_commands_agree_on_why_a_job_is_held(ask, objects, release, code):
     assert ask("plan -c cluster.json -f release.json --catalogue types.json", types=catalogue("a"))[0] == 1
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "code"), [(15, 0), (16, 1)])
 def test_roles_that_the_quota_admits_must_also_fit_the_nodes_together(ask, workers, code):
     files = {"cluster": cluster(queue=q.cluster_queue(cpu=99)), "release": ray_cluster(workers)}
@@ -134,6 +134,7 @@ def test_healthy_job_passes_a_strict_gate(ask):
     assert ask("gate gate.json -c cluster.json -f release.json --strict-caveats", **files)[0] == 0
 
 
+@pytest.mark.slow
 def test_admitted_pods_get_the_node_selector_and_tolerations_of_their_flavor(ask):
     flavor = q.flavor("pool", nodeLabels={"pool": "batch"}, tolerations=[m.POOL_TAINT])
     objects = cluster(flavor, m.node("c", cpu=2000, tainted=True), queue=q.cluster_queue(cpu={"pool": 8}))
@@ -162,6 +163,7 @@ def test_explain_says_which_quota_is_short_and_who_holds_it(ask):
         assert users == [("large", 2000), ("small", 1000)]
 
 
+@pytest.mark.slow
 def test_victims_lose_their_pods_before_the_preemptor_is_scheduled(ask):
     running = [*q.running_job("old", "ab", 6000), *q.running_job("spared", "a")]
     objects = cluster(*running, queue=q.cluster_queue(cpu=14, **PREEMPTS))
@@ -254,6 +256,7 @@ def test_higher_priority_lets_a_waiting_job_preempt(ask):
     assert (report["kueue"]["admitted"], len(report["kueue"]["victims"])) == (True, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "is_reported"), [(q.cluster_queue(cpu=9), True), (m.deployment("web", 1, m.pod_spec(100)), False)]
 )
@@ -289,6 +292,7 @@ def test_finished_hook_returns_its_quota(ask):
     assert (code, holds(report)) == (0, {})
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("unavailable", "code"), [(0, 1), (1, 0)])
 def test_rollout_of_a_queued_deployment_needs_quota_for_its_surge(ask, unavailable, code):
     strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": unavailable}}
@@ -322,6 +326,7 @@ def test_capacity_ends_at_the_quota_and_a_job_has_one_flavor(ask, release, sets)
     assert report["sets"] == sets
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "code"),
     [
@@ -366,6 +371,7 @@ def test_order_of_arrival_can_change_the_verdict(ask):
     assert (code, "order-dependent" in caveats(report)) == (0, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--redact", "names"]])
 def test_snapshot_gives_the_same_decision(ask, options):
     objects = cluster(

@@ -14,7 +14,7 @@ from tests.laws.trial import law
 from tests.support import manifests as m
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kinds", list(combinations_with_replacement(KINDS, 2)), ids="+".join)
 def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial, kinds):
     changes = trial.changes(*trial.rng.sample(kinds, 2))
@@ -27,7 +27,7 @@ def test_two_changes_mean_the_same_in_a_command_and_in_a_scenario_or_sweep(trial
     assert_same_verdict(simulation, ask(f"{other_form} --ignore-pending"))
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", OPTION_KINDS)
 def test_options_equal_a_file_of_changes(trial, kind):
     changes = trial.changes(kind, trial.rng.choice(OPTION_KINDS))
@@ -35,7 +35,7 @@ def test_options_equal_a_file_of_changes(trial, kind):
     assert_same_answer(ask(question, *changes), ask(f"{question} {as_file(changes)}"))
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 def test_options_of_a_gate_equal_the_changes_of_its_scenario(trial, kind):
     changes = trial.changes(kind)
@@ -58,7 +58,7 @@ def test_patch_equals_applying_the_edited_manifest(trial, question):
     assert_same_verdict(ask(f"{question} -f {edited}"), ask(question, patch))
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("replicas", [1, 3, 4])
 @pytest.mark.parametrize("hpa_maximum", [None, 2, 4])
 def test_scale_equals_an_edit_of_the_replicas(trial, hpa_maximum, replicas):

@@ -67,14 +67,14 @@ def assert_change_equals_its_result(question, kind, *later_changes):
         assert changed.outcome == answer_in(after, question, later_changes).outcome
 
 
-@law(quick=12)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_change_gives_the_answer_of_a_cluster_that_already_has_it(trial, name, kind):
     assert_change_equals_its_result(QUESTIONS[name], kind)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("second", KINDS)
 @pytest.mark.parametrize("first", FINISHED_KINDS)
 def test_second_change_builds_on_the_first(trial, first, second):
@@ -82,7 +82,7 @@ def test_second_change_builds_on_the_first(trial, first, second):
     assert_change_equals_its_result(QUESTIONS[trial.rng.choice(CHEAP_QUESTIONS)], first, change)
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize(
     "growth",
     [Change("grow", "400%"), Change("scale", f"{WEB}=10"), Change("replicas", "max")],
@@ -97,7 +97,7 @@ def test_growth_after_right_sizing_multiplies_the_smaller_pods(trial, question, 
     assert answer.figures == {"simulate": [], "plan": [0], "capacity": [2]}[question.split()[0]]
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize(
     ("kind", "nodes"),
     [
@@ -115,21 +115,21 @@ def test_nodes_are_selected_after_the_changes(trial, name, kind, nodes):
     assert_change_equals_its_result(NODE_QUESTIONS[name](nodes), kind)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", ["add-object", "delete", "right-size", "patch", "strategic-patch", "json-patch"])
 @pytest.mark.parametrize("name", WORKLOAD_QUESTIONS)
 def test_workloads_are_selected_after_the_changes(trial, name, kind):
     assert_change_equals_its_result(WORKLOAD_QUESTIONS[name]("filler"), kind)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", ["label", "add-node", "remove-node", "replace-pool"])
 @pytest.mark.parametrize("label", ["disk", m.HOSTNAME])
 def test_sweep_finds_domains_after_the_changes(trial, label, kind):
     assert_change_equals_its_result(f"sweep {write_sweep({'loseDomains': label})} --jobs 1", kind)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 def test_change_on_an_axis_equals_a_change_of_the_whole_sweep(trial, kind):
     transition = TRANSITIONS[kind]
@@ -140,7 +140,7 @@ def test_change_on_an_axis_equals_a_change_of_the_whole_sweep(trial, kind):
     assert on_axis.outcome == ask(f"sweep sweep.json {options}", transition.change).outcome
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", ["patch", "strategic-patch", "json-patch"])
 @pytest.mark.parametrize("name", [name for name, question in QUESTIONS.items() if " -f " in question])
 def test_patch_of_a_manifest_equals_the_edited_manifest(trial, name, kind):
@@ -152,7 +152,7 @@ def test_patch_of_a_manifest_equals_the_edited_manifest(trial, name, kind):
     assert ask(QUESTIONS[name], cpu_patches("new", 5000)[kind]).verdict == expected.verdict
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", ["patch", "right-size", "priority"])
 @pytest.mark.parametrize("command", POD_COMMANDS)
 def test_deployed_manifest_is_changed_like_its_workload(trial, command, kind):

@@ -74,7 +74,7 @@ def test_reported_growth_fits_and_its_limit_does_not(trial):
     assert_fails(ask(f"gate {write_scenario({'growth': too_much})} {options}"))
 
 
-@law(seeds=3, quick=0)
+@law(seeds=3)
 def test_reported_growth_displaces_only_placeholders(trial):
     spare = m.deployment("spare", 2, m.pod_spec(500, image="pause:3.10", priorityClassName="spare", priority=-1000))
     hosts = [name for name in ("n1", "n2", "n3", "n4") if trial.cluster.free_cpu[name] >= 500][:2]
@@ -151,7 +151,7 @@ def test_drain_agrees_with_drainable(trial):
     assert_same_verdict(ask("drain n1", *changes), gate)
 
 
-@law(seeds=3, quick=2)
+@law(seeds=3)
 @pytest.mark.parametrize("omitted_kind", [None, "PodDisruptionBudget"])
 def test_drain_agrees_with_the_drain_option(trial, omitted_kind):
     write_export("cluster.json", trial.cluster.objects, without_kind=omitted_kind)

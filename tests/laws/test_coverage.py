@@ -50,7 +50,7 @@ def test_every_transition_changes_an_answer(trial, kind):
     assert {ask(question).exit_code, ask(question, transition.change).exit_code} == {0, 1}
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_random_change_is_accepted(trial, kind):
     """Otherwise the laws would only compare errors."""

@@ -30,7 +30,7 @@ def assert_diagnosed(answer):
     assert answer.report["fixes"] or upgrade.get("smallestSurge")  # a surge is an option, and so is in no fix
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("failure", FAILURES)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
@@ -46,7 +46,7 @@ def test_no_after_a_failed_change_has_a_cause_and_a_fix(trial, name, failure):
             assert_diagnosed(answer)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("name", [name for name in QUESTIONS if name != "shrink"])  # no workload fails there
 def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
     answer = ask(QUESTIONS[name], cluster=FULL.write(), fixes=True)
@@ -54,7 +54,7 @@ def test_no_in_a_full_cluster_has_a_cause_and_a_fix(trial, name):
         assert_diagnosed(answer)
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize(
     "name", [name for name in QUESTIONS if name != "compare"]
 )  # pending pods are no failure there
@@ -79,7 +79,7 @@ def test_verified_fix_passes_after_the_same_changes(trial):
     assert_passes(ask(f"{question} --changes fix.yaml", *changes))
 
 
-@law(quick=1)
+@law()
 @pytest.mark.parametrize("changes", [[], [Change("label", "n1 unread=yes")]], ids=["alone", "after a change"])
 def test_gate_lists_a_preempted_workload_that_stays_pending(trial, changes):
     cluster = FULL.write()

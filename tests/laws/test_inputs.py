@@ -109,7 +109,7 @@ def test_unusable_node_keeps_the_verdict(trial):
     assert_same_verdict(ask(question), ask(question, cluster=larger))
 
 
-@law(seeds=2, quick=2)
+@law(seeds=2)
 @pytest.mark.parametrize("name", STUCK_WORKLOADS)
 def test_stuck_workload_in_another_namespace_keeps_the_answer(trial, name):
     question = trial.question()

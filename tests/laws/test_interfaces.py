@@ -56,7 +56,7 @@ def mcp_call(tool, workload):
     }[tool]
 
 
-@law(quick=2)
+@law(quick=1)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("tool", MCP_TOOLS)
 def test_mcp_tool_answers_like_its_command(trial, tool, kind):
@@ -72,7 +72,7 @@ def test_mcp_tool_answers_like_its_command(trial, tool, kind):
     assert result["answers"][0].get("sets") == expected.report.get("sets")
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if kind != "replicas"])  # it has no public class
 def test_python_request_answers_like_its_command(trial, kind):
     (change,) = trial.changes(kind)

@@ -34,7 +34,7 @@ def assert_heeded(option, without, given):
     assert has_effect or any(option in message for message in messages)
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_option_that_names_something_absent_is_an_error(trial, name):
     SPARE.write()
@@ -70,7 +70,7 @@ def test_rollout_mode_applies_to_a_manifest(trial, name):
     assert_heeded("--rollout", ask(QUESTIONS[name]), ask(f"{QUESTIONS[name]} --rollout recreate"))
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_scheduler_configuration_applies_after_a_change(trial, name):
     SPARE.write()
@@ -80,7 +80,7 @@ def test_scheduler_configuration_applies_after_a_change(trial, name):
     assert ask(question, Change("taint", "n3 hold:NoSchedule")).outcome == ask(question).outcome
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", accepting("--since"))
 def test_since_reports_its_search_after_a_no(trial, name):
     FULL.write()
@@ -96,7 +96,7 @@ def test_namespace_applies_to_changes(trial, name):
     assert_same_answer(ask(question, Change("scale", "deploy/web=3")), ask(question, Change("scale", f"{WEB}=3")))
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_changes_and_options_that_change_nothing_keep_the_answer(trial, name):
     annotated = m.manifest("apps/v1", "Deployment", "web", m.NAMESPACE)

@@ -38,7 +38,7 @@ def write_release_without_namespace():
     return write_objects("my release.json", [release])
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("kind", KINDS)
 def test_printed_simulation_has_the_same_release_namespace_and_changes(trial, kind):
     changes = trial.changes(kind)
@@ -52,7 +52,7 @@ def test_printed_simulation_has_the_same_release_namespace_and_changes(trial, ki
     assert printed | {"cluster": None} == meant | {"cluster": None}
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize(
     "option",
     ["--kubernetes-version 1.34", "--rollout recreate", "--fail-mode unreachable", "--allow-caveat kind-absent"],
@@ -74,7 +74,7 @@ def test_printed_commands_run_and_keep_the_changes(trial, question):
         assert [change.value for change in changes if change.value not in report] == []
 
 
-@law(quick=2)
+@law()
 @pytest.mark.parametrize("piped_file", ["cluster.json", "new.json"])
 def test_printed_command_reads_stdin_again(trial, run, monkeypatch, piped_file):
     SPARE.write()

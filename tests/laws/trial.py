@@ -26,7 +26,7 @@ def assume(condition) -> None:
         raise UnsuitableInputError
 
 
-def law(*, seeds: int = 1, quick: int = 1):
+def law(*, seeds: int = 1, quick: int = 0):
     """Run a test with `seeds` trials for each of its parameters. Without `--full`, run `quick` cases in all."""
 
     def decorate(check):

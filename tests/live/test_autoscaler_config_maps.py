@@ -8,7 +8,7 @@ from tests.support.live.server import Reply, take
 STATUS = "/api/v1/namespaces/{}/configmaps/cluster-autoscaler-status"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("deployments", "namespace"), [([], "kube-system"), ([deployment("--namespace=ca")], "ca")])
 def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployments, namespace):
     server.always("/apis/apps/v1/deployments", Reply(200, {"metadata": {}, "items": deployments}))
@@ -18,6 +18,7 @@ def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployment
     assert all("as=Table" in seen.headers["accept"] for seen in server.seen if seen.path.endswith("/configmaps"))
 
 
+@pytest.mark.slow
 def test_forbidden_status_config_map_records_minimal_rbac_rule(admin, server):
     server.always(STATUS.format("kube-system"), Reply(403, {}))
     (missing,) = (entry for entry in take(admin).header.missing if entry.weakens)

@@ -13,7 +13,7 @@ from tests.support.whatif import CONFIGURATION, objects
 HPAS = "/apis/autoscaling/v2/horizontalpodautoscalers"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("namespace", ["", "default"])
 def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, server, namespace):
     for kind in (kind for kind in KINDS if kind.is_add_on or kind.group == "autoscaling"):
@@ -27,6 +27,7 @@ def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, se
         assert [caveat.code for caveat in report.cluster.caveats if caveat.may_change_answer] == codes
 
 
+@pytest.mark.slow
 def test_malformed_hpa_is_skipped_with_a_note(admin, server):
     server.always(HPAS, Reply(200, {"metadata": {}, "items": [hpa(1, 2), hpa("x", 2, name="bad")]}))
     snapshot = take(admin)

@@ -27,13 +27,15 @@ def options_of_commands(text):
     return set(re.findall(r"kubectl ((?:--\S+ \S+ )*)(?:create|get|patch) ", text))
 
 
-@pytest.mark.parametrize("command", [pytest.param("explain", marks=pytest.mark.slow), "gate"])
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize("output", ["wide", "json", "html"])
 def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
     result = cli.run(command, *question, "-o", output, exit_codes=cli.ANY_VERDICT)
     assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}
 
 
+@pytest.mark.slow
 def test_formats_for_ci_have_only_the_context(question, kubeconfig):
     Path("report.json").write_text(cli.run("gate", *question, "-o", "json").stdout)
     for output in ("markdown", "github", "sarif", "junit"):
@@ -42,6 +44,7 @@ def test_formats_for_ci_have_only_the_context(question, kubeconfig):
         assert str(kubeconfig) not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "shown"), [((), "(admin)"), (("--redact", "names"), "redacted")])
 def test_screen_of_a_snapshot_says_where_its_names_are_from(kubeconfig, options, shown):
     cli.run("snapshot", "take", "--kubeconfig", str(kubeconfig), "-o", "prod.json", *options)

@@ -50,6 +50,7 @@ class TestCredentials:
     def test_context_can_be_selected_by_name(self, kubeconfig):
         assert connect(str(kubeconfig), "viewer").context == "viewer"
 
+    @pytest.mark.slow
     def test_token_file_authenticates(self, edit, tmp_path):
         (tmp_path / "token").write_text(TOKENS["admin"])
 
@@ -59,6 +60,7 @@ class TestCredentials:
 
         assert nodes_seen_by(connect(edit(change))) == 45
 
+    @pytest.mark.slow
     def test_in_cluster_service_account_is_used_without_kubeconfig(self, monkeypatch, tmp_path, server):
         from kubernetes import config
         from kubernetes.config import incluster_config
@@ -160,6 +162,7 @@ class TestImpersonation:
             take_snapshot(connection, NOW)
         assert "impersonate verb" in caught.value.hint
 
+    @pytest.mark.slow
     def test_impersonated_user_without_list_permission_gets_list_error(self, kubeconfig, server):
         server.always("/api/v1/nodes", status(403, "Forbidden", 'User "jane" cannot list resource "nodes"'))
         with pytest.raises(ClusterError, match="cannot list nodes"):

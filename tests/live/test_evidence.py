@@ -10,6 +10,7 @@ from tests.support.live.server import PODS, Reply, items, status, take
 EVENTS = "/api/v1/events"
 
 
+@pytest.mark.slow
 def test_events_are_listed_once_with_a_field_selector(admin, server):
     server.always(PODS, items("Pod", DB))
     server.always(EVENTS, items("Event", event("old"), event("new", time="2026-03-01T09:30:00Z"), {"count": "x"}))
@@ -18,7 +19,7 @@ def test_events_are_listed_once_with_a_field_selector(admin, server):
     assert "reason!=Pulled" in query["fieldSelector"].split(",")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("reply", [status(403, "Forbidden", "no"), status(400, "BadRequest", "no"), Reply(200, b"<")])
 def test_unreadable_events_are_recorded_as_missing(admin, server, reply):
     server.always(EVENTS, reply)

@@ -43,6 +43,7 @@ def nodes_seen_by(connection):
 
 
 class TestWorkingPlugin:
+    @pytest.mark.slow
     def test_token_from_plugin_authenticates(self, with_plugin):
         assert nodes_seen_by(connect(with_plugin(f"echo '{credential(token=TOKENS['admin'])}'"))) == 45
 
@@ -51,6 +52,7 @@ class TestWorkingPlugin:
         with pytest.raises(ClusterError, match="PEM"):  # passed to the TLS library unchanged
             nodes_seen_by(connect(with_plugin(f"echo '{result}'")))
 
+    @pytest.mark.slow
     def test_kubeconfig_token_takes_precedence_over_plugin(self, with_plugin, kubeconfig):
         with_plugin("exit 1")
         data = json.loads(kubeconfig.read_text())
@@ -58,6 +60,7 @@ class TestWorkingPlugin:
         kubeconfig.write_text(json.dumps(data))
         assert nodes_seen_by(connect(str(kubeconfig))) == 45
 
+    @pytest.mark.slow
     def test_relative_command_is_resolved_against_kubeconfig_directory(self, with_plugin, tmp_path, monkeypatch):
         path = with_plugin(f"echo '{credential(token=TOKENS['admin'])}'", command="./plugin")
         monkeypatch.chdir("/")
@@ -138,6 +141,7 @@ class TestFailingPlugin:
             assert pipe.read() == ""  # blocks while the child lives
 
 
+@pytest.mark.slow
 def test_plugin_inherits_environment_variables(with_plugin, monkeypatch):
     monkeypatch.setitem(os.environ, "SESSION", TOKENS["admin"])
     body = f"echo '{credential(token='TOKEN')}' | sed s/TOKEN/$SESSION/"

@@ -16,6 +16,7 @@ def names(snapshot):
     return {obj.namespace: obj.names for obj in snapshot.objects if isinstance(obj, ObjectNames)}
 
 
+@pytest.mark.slow
 def test_names_are_listed_without_objects(admin, server):
     server.always(PATH.format("serviceaccounts"), table("default"))
     server.always(PATH.format("configmaps"), table("web"))
@@ -27,12 +28,13 @@ def test_names_are_listed_without_objects(admin, server):
             assert seen.headers["accept"] == "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
+@pytest.mark.slow
 def test_list_beyond_the_limit_is_dropped_whole(admin, server):
     server.always(PATH.format("configmaps"), table("kube-root-ca.crt", **{"continue": "next"}))
     assert names(take(admin)) == {}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("reply", [Reply(403, {}), Reply(406, {}), items("ConfigMap"), Reply(200, {"rows": 1})])
 def test_first_failure_ends_a_kind_and_weakens_nothing(admin, server, reply):
     server.always(PATH.format("configmaps"), reply)
@@ -43,6 +45,7 @@ def test_first_failure_ends_a_kind_and_weakens_nothing(admin, server, reply):
     assert sum(seen.path.endswith("/configmaps") for seen in server.seen) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("labeled", "expected"),
     [(table("a"), {"ConfigMap/a": True, "ConfigMap/b": False}), (Reply(404, {}), {})],

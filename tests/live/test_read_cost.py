@@ -68,7 +68,7 @@ def test_requests_do_not_grow_with_the_namespaces(run_live, server):
     assert not server.paths(SCALED_OBJECTS)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -131,12 +131,14 @@ def test_deadline_during_the_names_is_reported(run_live, server, retry_clock):
     assert weights(done, "config-missing") == ["unknown"]
 
 
+@pytest.mark.slow
 def test_namespaces_beyond_the_limit_are_recorded(admin, monkeypatch):
     monkeypatch.setattr(names, "MAX_NAMESPACES", 1)
     truncated = {gap.resource for gap in take(admin).header.missing if gap.reason == "TooMany"}
     assert truncated == {"configmaps", "serviceaccounts"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "timeout", "weight"), [("web", "120s", "unknown"), ("new", "5s", "note")])
 def test_lasting_429_on_an_optional_kind_is_a_gap(run_live, server, name, timeout, weight):
     server.always("/apis", Reply(200, {"groups": [{"name": "keda.sh"}]}))
@@ -148,7 +150,7 @@ def test_lasting_429_on_an_optional_kind_is_a_gap(run_live, server, name, timeou
     assert "continuing without scaledobjects.keda.sh" in done.err
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("code", [403, 503])
 def test_add_ons_are_tried_if_discovery_fails(admin, server, code):
     server.always("/apis", Reply(code, {}))

@@ -110,7 +110,7 @@ def test_rejected_proxy_password_is_not_leaked(configure, fails, server, scheme,
         fails(configure(cluster={"proxy-url": f"{scheme}://jane:{SECRET}@{address}"}), message)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", [200, 302, 400, 401, 403, 503])
 def test_token_echoed_by_server_is_not_leaked(configure, fails, server, code):
     for path in ("/api/v1/pods", "/api/v1/namespaces/default/pods", "/api/v1/nodes"):

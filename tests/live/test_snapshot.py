@@ -44,9 +44,11 @@ def first_pods_page(server: ApiServer, token: str = OLD_TOKEN) -> Reply:
 
 
 class TestGoodServer:
+    @pytest.mark.slow
     def test_snapshot_contains_every_object(self, admin):
         assert kinds(take(admin)) == recorded()
 
+    @pytest.mark.slow
     def test_nodes_match_api_server_responses(self, admin, server):
         nodes = {obj.name: obj for obj in take(admin).objects if isinstance(obj, Node)}
         assert len(nodes) == 45
@@ -55,11 +57,13 @@ class TestGoodServer:
             whole = msgspec.convert({**item, "apiVersion": "v1", "kind": "Node"}, Node)
             assert nodes[whole.name] == reduce_object(whole)
 
+    @pytest.mark.slow
     def test_pods_keep_api_server_order(self, admin):
         pods = [(obj.namespace, obj.name) for obj in take(admin).objects if isinstance(obj, Pod)]
         assert len(pods) == 230
         assert pods == sorted(pods)
 
+    @pytest.mark.slow
     def test_header_records_time_server_and_versions(self, admin, server):
         server.always("/version", Reply(200, {"gitVersion": "v1.36.2"}))
         header = take(admin).header
@@ -71,7 +75,7 @@ class TestGoodServer:
         assert header.resource_versions["csinodes.storage.k8s.io"] == "744"
         assert header.notes == ()
 
-    @pytest.mark.slow(keep=1)
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("emulated", "told"),
         [("37", "v1.37.2"), ("36", "v1.37.2 emulating 1.36"), ("", "v1.37.2")],
@@ -96,19 +100,23 @@ class TestGoodServer:
         }
         assert {(entry.reason, entry.weakens) for entry in missing.values()} == {("NotServed", "")}
 
+    @pytest.mark.slow
     def test_only_get_requests_are_sent(self, admin, server):
         take(admin)
         assert {seen.method for seen in server.seen} == {"GET"}
         assert len(server.seen) > len(KINDS)
 
+    @pytest.mark.slow
     def test_chunk_size_is_sent_as_list_limit(self, admin, server):
         take(admin, chunk_size=77)
         assert [query["limit"] for query in server.paths(PODS)] == ["77"] * 3
 
+    @pytest.mark.slow
     def test_chunk_size_zero_disables_pagination(self, admin, server):
         take(admin, chunk_size=0)
         assert all("limit" not in query for query in server.paths(PODS))
 
+    @pytest.mark.slow
     def test_progress_is_reported_after_each_page(self, admin):
         steps = []
 
@@ -127,6 +135,7 @@ class TestGoodServer:
             ("pods", 230, 230),
         ]
 
+    @pytest.mark.slow
     def test_live_cluster_loads_with_all_objects_and_origin(self, admin):
         loaded = read_cluster(admin, NOW)
         assert len(loaded.objects) == sum(recorded().values())
@@ -135,6 +144,7 @@ class TestGoodServer:
 
 
 class TestExpiredPages:
+    @pytest.mark.slow
     def test_list_restarts_after_first_410_gone(self, admin, server):
         server.plan(PODS, first_pods_page(server))
         snapshot = take(admin)
@@ -142,6 +152,7 @@ class TestExpiredPages:
         assert [note.code for note in snapshot.header.notes] == ["list-restarted"]
         assert [query.get("continue", "") for query in server.paths(PODS)][:3] == ["", OLD_TOKEN, ""]
 
+    @pytest.mark.slow
     def test_list_continues_with_offered_token_after_second_410(self, admin, server):
         first = first_pods_page(server)
         expired = server.recording.find("admin", f"{PODS}?continue={OLD_TOKEN}")
@@ -151,6 +162,7 @@ class TestExpiredPages:
         assert [note.code for note in snapshot.header.notes] == ["list-restarted", "list-inconsistent"]
         assert "items after the first 100 are newer" in snapshot.header.notes[1].text
 
+    @pytest.mark.slow
     def test_repeated_410_without_token_fails_with_chunk_size_hint(self, admin, server):
         first = first_pods_page(server)
         expired = status(410, "Expired", "The provided continue parameter is too old")
@@ -159,12 +171,14 @@ class TestExpiredPages:
             take(admin)
         assert "--chunk-size" in caught.value.hint
 
+    @pytest.mark.slow
     def test_list_restarts_after_invalid_continue_token(self, admin, server):
         server.plan(PODS, first_pods_page(server, "garbage"))
         snapshot = take(admin)
         assert kinds(snapshot) == recorded()
         assert [note.code for note in snapshot.header.notes] == ["list-restarted"]
 
+    @pytest.mark.slow
     def test_repeatedly_invalid_continue_token_is_an_error(self, admin, server):
         page = first_pods_page(server, "garbage")
         broken = server.recording.find("admin", f"{PODS}?continue=garbage")
@@ -181,6 +195,7 @@ class TestRbac:
         assert "snapshot rbac" in caught.value.hint
         assert "verbs [list]" in caught.value.hint
 
+    @pytest.mark.slow
     def test_forbidden_optional_kind_is_recorded_with_rbac_rule(self, admin, server):
         server.always(PDBS, status(403, "Forbidden", "poddisruptionbudgets.policy is forbidden"))
         snapshot = take(admin)
@@ -202,6 +217,7 @@ class TestRbac:
         assert "log in again" in caught.value.hint
         assert len(server.seen) == 1
 
+    @pytest.mark.slow
     def test_impersonation_headers_are_sent(self, kubeconfig, server):
         connection = connect(str(kubeconfig), as_user="jane", as_groups=("dev", "ops"))
         take(connection)
@@ -213,6 +229,7 @@ class TestVersions:
     CLAIMS = "/apis/resource.k8s.io/{}/resourceclaims"
     NOT_FOUND = status(404, "NotFound", "the server could not find the requested resource")
 
+    @pytest.mark.slow
     def test_falls_back_to_older_api_version(self, admin, server):
         server.always(self.CLAIMS.format("v1"), self.NOT_FOUND)
         claim = {"metadata": {"name": "c", "namespace": "default", "uid": "u"}, "spec": {}}
@@ -220,6 +237,7 @@ class TestVersions:
         claims = [obj for obj in take(admin).objects if obj.kind == "ResourceClaim"]
         assert [(claim.api_version, claim.name) for claim in claims] == [("resource.k8s.io/v1beta2", "c")]
 
+    @pytest.mark.slow
     def test_kind_served_only_in_unsupported_version_is_recorded_missing(self, admin, server):
         server.always(self.CLAIMS.format("v1"), self.NOT_FOUND)
         server.always("/apis/resource.k8s.io", Reply(200, {"versions": [{"version": "v1beta1"}]}))
@@ -240,23 +258,26 @@ TROUBLE = {
 
 
 class TestServerFaults:
-    @pytest.mark.slow(keep=1)
+    @pytest.mark.slow
     @pytest.mark.parametrize("reply", TROUBLE.values(), ids=TROUBLE)
     def test_transient_server_error_is_retried(self, admin, server, reply):
         server.plan(PODS, reply)
         assert kinds(take(admin)) == recorded()
         assert len(server.paths(PODS)) == 4
 
+    @pytest.mark.slow
     def test_connection_dropped_mid_page_is_retried(self, admin, server):
         whole = server.recording.find("admin", PODS)
         server.plan(PODS, Reply(200, whole.body, cut=True))
         assert kinds(take(admin)) == recorded()
 
+    @pytest.mark.slow
     def test_retry_after_header_is_honored(self, admin, server, retry_clock):
         server.plan(PODS, Reply(429, {}, {"Retry-After": "2"}))
         take(admin)
         assert retry_clock.pauses == [2]
 
+    @pytest.mark.slow
     def test_request_timeout_is_30_seconds(self, admin, server, retry_clock):
         assert kinds(take(admin, timeout=120.0)) == recorded()
         assert set(retry_clock.request_timeouts.values()) == {30}
@@ -269,6 +290,7 @@ class TestServerFaults:
         assert "--timeout" in caught.value.hint
         assert retry_clock.pauses == [0.5, 1]
 
+    @pytest.mark.slow
     def test_unavailable_api_group_is_skipped_and_recorded(self, admin, server, retry_clock):
         for kind in KINDS:
             if kind.group == "resource.k8s.io":
@@ -301,12 +323,13 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match="GET /api/v1/pods returned 302"):
             take(admin)
 
+    @pytest.mark.slow
     def test_http_404_for_nodes_is_an_error(self, admin, server):
         server.always(NODES, TestVersions.NOT_FOUND)
         with pytest.raises(ClusterError, match="does not serve nodes"):
             take(admin)
 
-    @pytest.mark.slow(keep=2)
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("nodes", "told"),
         [
@@ -329,12 +352,14 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match=f"sent {re.escape(told)}"):
             take(admin)
 
+    @pytest.mark.slow
     def test_null_fields_are_treated_as_absent(self, admin, server):
         node = {"metadata": {"name": "n1", "labels": None}, "spec": {"taints": None}, "status": {}}
         server.always(NODES, items("Node", node))
         nodes = [obj for obj in take(admin).objects if isinstance(obj, Node)]
         assert [node.name for node in nodes] == ["n1"]
 
+    @pytest.mark.slow
     def test_null_items_are_treated_as_empty_list(self, admin, server):
         server.always(PDBS, Reply(200, {"items": None, "metadata": {"resourceVersion": "7"}}))
         assert kinds(take(admin)) == recorded() - Counter(PodDisruptionBudget=1000)
@@ -355,6 +380,7 @@ class TestServerFaults:
         with pytest.raises(KeyboardInterrupt):
             take_snapshot(admin, NOW, observer=Interrupts())
 
+    @pytest.mark.slow
     def test_interrupt_does_not_wait_for_a_request_in_flight(self, admin, server):
         requested = server.hang(PDBS)
         threading.Thread(target=lambda: requested.wait() and interrupt_main(), daemon=True).start()
@@ -370,6 +396,7 @@ class TestNodesThatJoin:
     def node(self, name: str) -> dict[str, Any]:
         return {"metadata": {"name": name, "uid": name}}
 
+    @pytest.mark.slow
     def test_nodes_are_relisted_if_a_pod_is_on_an_unknown_node(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "n1"), self.pod("b", "n2")))
         server.always(NODES, items("Node", self.node("n1"), self.node("n2")))
@@ -378,6 +405,7 @@ class TestNodesThatJoin:
         assert [obj.name for obj in snapshot.objects if isinstance(obj, Node)] == ["n1", "n2"]
         assert [(note.code, "n2" in note.text) for note in snapshot.header.notes] == [("nodes-listed-again", True)]
 
+    @pytest.mark.slow
     def test_pods_on_deleted_nodes_are_noted(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "n1"), self.pod("b", "n2")))
         server.always(NODES, items("Node", self.node("n1")))
@@ -385,6 +413,7 @@ class TestNodesThatJoin:
         assert [note.code for note in snapshot.header.notes] == ["nodes-gone"]
         assert len(server.paths(NODES)) == 2
 
+    @pytest.mark.slow
     def test_finished_pod_on_unknown_node_causes_no_relist(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "gone", "Succeeded")))
         server.always(NODES, items("Node", self.node("n1")))
@@ -392,6 +421,7 @@ class TestNodesThatJoin:
         assert len(server.paths(NODES)) == 1
 
 
+@pytest.mark.slow
 def test_kinds_are_listed_concurrently(admin, server):
     together = threading.Barrier(3)
 
@@ -403,6 +433,7 @@ def test_kinds_are_listed_concurrently(admin, server):
     assert kinds(take(admin, workers=4)) == recorded()
 
 
+@pytest.mark.slow
 def test_importing_the_package_does_not_import_kubernetes_client():
     import subprocess
     import sys

@@ -53,7 +53,7 @@ UNRECORDED_METRICS = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("added", UNRECORDED_METRICS.values(), ids=UNRECORDED_METRICS)
 @pytest.mark.parametrize(("maximum", "expected"), [(30, IS_UNKNOWN), (FITTING_MAXIMUM, PASSES)])
 def test_added_metric_is_unknown_only_if_the_maximum_does_not_fit(added, maximum, expected):
@@ -62,6 +62,7 @@ def test_added_metric_is_unknown_only_if_the_maximum_does_not_fit(added, maximum
     assert outcome([live], [hpa([CPU_TARGET, added], maximum)]) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("target", "verdict"), [("200m", "no"), ("700m", "yes")])
 def test_added_metric_uses_the_recorded_load(target, verdict):
     edited = hpa([CPU_TARGET, resource("cpu", averageValue=target)])
@@ -73,6 +74,7 @@ def test_removed_metric_adds_no_pods():
     assert outcome([hpa([CPU_TARGET, UNRECORDED_METRICS["pods"]])], [hpa([CPU_TARGET])]) == PASSES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stored_metrics", [[], [{}]], ids=["no metrics", "no custom metrics"])
 def test_metric_that_an_older_snapshot_omits_is_not_new(stored_metrics):
     live = patched(hpa(stored_metrics), metadata={"uid": "1"})
@@ -120,7 +122,7 @@ TRIGGER_EDITS = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("triggers", "expected"), TRIGGER_EDITS.values(), ids=TRIGGER_EDITS)
 def test_edited_triggers_add_pods_at_the_load_of_the_generated_hpa(triggers, expected):
     assert outcome([scaled_object(*LIVE_TRIGGERS), GENERATED], [scaled_object(*triggers)]) == expected

@@ -33,6 +33,7 @@ TIE = str(TEST_DATA / "explain-tie" / "cluster.yaml")
 ANY = str(TEST_DATA / "explain-tie" / "pod.yaml")
 
 
+@pytest.mark.slow
 def test_explain_returns_node_ties_and_source_location():
     (answer,) = explain(Cluster.load(TIE), ANY)
     assert (answer.outcome, answer.selected_node) == ("Scheduled", "a")
@@ -65,7 +66,7 @@ def test_explain_accepts_pod_built_in_python():
     assert explain_pod(Cluster.load(TIE), pod).pod.full_name == "default/made"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("sampling", Sampling)
 @pytest.mark.parametrize("rule", TieBreak)
 def test_results_do_not_depend_on_pod_order(rule, sampling):
@@ -76,6 +77,7 @@ def test_results_do_not_depend_on_pod_order(rule, sampling):
     assert explain(cluster, *reversed(pods)) == first[::-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", TieBreak)
 def test_repeated_explain_gives_same_result(rule):
     cluster = Cluster.load(TIE, options=SchedulingOptions(tie_break=rule, every_failure=True))
@@ -113,6 +115,7 @@ def test_running_pod_is_evaluated_as_if_recreated():
     assert answer == explain_existing(cluster, "load-1")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("pending", [explain_pending, preempt_pending], ids=["explain", "preempt"])
 def test_equivalent_pending_pods_share_one_result(pending, tmp_path):
     path = tmp_path / "cluster.json"
@@ -141,6 +144,7 @@ def test_unknown_pod_or_manifest_without_pods_raises():
         explain(cluster, TIE)
 
 
+@pytest.mark.slow
 def test_explain_leaves_no_pod_in_cluster_state():
     cluster = Cluster.load(TIE)
     state = cluster.session.cluster

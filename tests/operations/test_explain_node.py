@@ -63,13 +63,14 @@ STATES = {
 }
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(("node", "objects", "state", "exit_code"), STATES.values(), ids=STATES)
 def test_state_and_strict_exit_code(node, objects, state, exit_code):
     result = case("explain node/a1", node, objects).run("--strict-caveats", "--no-fixes")
     assert (result.report["state"], result.exit_code) == (state, exit_code)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("objects", BLOCKED_EVICTIONS.values(), ids=BLOCKED_EVICTIONS)
 def test_blocked_eviction_has_the_cause_of_drain_and_fails_only_after_a_cordon(objects):
     stuck = case("explain node/a1", CORDONED, objects).report()

@@ -14,7 +14,7 @@ def open_codes(result):
     return {caveat["code"] for caveat in result["simulation"]["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("edit", "code"), [({"image": "app:2"}, 1), ({"env": {"A": "b"}}, 1), ({}, 0)])
 def test_new_template_must_reach_its_pods(gate, kind, edit, code):
@@ -24,11 +24,13 @@ def test_new_template_must_reach_its_pods(gate, kind, edit, code):
     assert gate([base], [head, OTHER], "--no-fixes")[0].code == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head", [app("big", 2, 100), app("big", 1, 9000)], ids=["repair", "scale-down"])
 def test_change_that_takes_effect_passes(gate, head):
     assert gate([app("big", 2, 9000)], [head])[0].code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("image", "code"), [("app:1", 0), ("app:2", 1)])
 def test_blocker_of_a_new_template_counts(gate, image, code):
     def web(tag):
@@ -41,7 +43,7 @@ def test_blocker_of_a_new_template_counts(gate, image, code):
     assert gate([web("app:1")], [web(image), OTHER], "--no-fixes", running=[], nodes=nodes)[0].code == code
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("running", "base", "expect"),
     [
@@ -60,7 +62,7 @@ def test_failure_that_the_cluster_lacks_is_uncertain(gate, running, base, expect
     assert gate(*arguments, expect=expect)[0].code == 0
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("running", "base", "expect"),
     [
@@ -81,6 +83,7 @@ def sealed(**annotations):
 SECRET = m.manifest("v1", "Secret", "db", m.NAMESPACE)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("base", "head", "code"),
     [

@@ -40,7 +40,7 @@ def verdict(gate):
     return run
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "code"),
     [
@@ -54,7 +54,7 @@ def test_repair_must_fit(verdict, head, code):
     assert verdict([STUCK], [head], [])[0] == code
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [[BUMPED, CONFIG_MAP], [app("web"), CONFIG_MAP | {"data": {}}], [app("web")]])
 @pytest.mark.parametrize("events", [PRE_HOOK, POST_HOOK])
 def test_hook_that_does_not_fit_stops_any_change_of_its_release(verdict, events, change):
@@ -72,6 +72,7 @@ def test_blocked_hook_stops_only_its_own_release(verdict, release, expected):
     assert verdict(chart(app("web")) + hooks, chart(BUMPED) + hooks, installed(app("web"))) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "codes"), [("hook-succeeded", {"object-exists"}), ("before-hook-creation", set())])
 def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     hook = with_metadata(
@@ -105,6 +106,7 @@ def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes
     assert verdict(chart(old, hook), chart(app("new", 2, new_cpu)), installed(old)) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"helm-history-unknown"})), ("blog", (1, set()))])
 def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, expected):
     base = chart(app("web"), job("migrate", m.pod_spec(9000), **PRE_HOOK))
@@ -134,6 +136,7 @@ def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, backup_
     assert verdict(base, head, []) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("policy", "weight", "is_in_base", "codes"),
     [
@@ -154,7 +157,7 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize(
     ("hook_cpu", "is_from_helm", "is_restored", "codes"),
@@ -174,6 +177,7 @@ def test_reference_that_a_failed_revision_dropped_may_go(verdict, kind, hook_cpu
     assert verdict(base, head + chart(*needed) * is_restored, installed(web), existing) == (2 * bool(codes), codes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_helm_adopts_only_its_own_configuration(verdict, kind):
     revisions = chart(app("web")), chart(app("web"), named(kind)), installed(app("web"))

@@ -25,6 +25,7 @@ def changed_workloads(scenario):
     return {change["workload"] for change in scenario["impact"]["workloads"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "exit_code"), [("1", 0), ("99", 1)])
 @pytest.mark.parametrize(("labels", "comment"), [(CHART, ""), ({}, "# Source: shop/templates/all.yaml\n")])
 def test_namespace_is_only_a_default(labels, comment, cpu, exit_code):
@@ -48,6 +49,7 @@ def test_chart_that_was_rendered_without_its_namespace_is_refused():
     assert gate("-n", "shop")[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete"])
 def test_hooks_that_do_not_run_are_no_change(events):
     for side in ("base", "head"):
@@ -57,7 +59,7 @@ def test_hooks_that_do_not_run_are_no_change(events):
         assert (code, changed_workloads(scenario)) == (0, set())
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "hook",
     [
@@ -82,6 +84,7 @@ def test_pods_of_an_expired_hook_are_not_reported_as_deleted():
     assert cli.ask_json("simulate", CLUSTER, release).report["removed"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("other_cpu", "names_own_node"), [("4", False), ("16", True)])
 def test_oversized_pod_blames_its_own_nodes_only_if_others_are_larger(other_cpu, names_own_node):
     own = labeled(node("own-node", cpu="4"), {"disk": "ssd"})

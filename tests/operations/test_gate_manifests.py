@@ -108,6 +108,7 @@ def test_each_misspelled_field_is_a_separate_sarif_result(run, scenario):
     assert len({result["partialFingerprints"]["primaryLocationLineHash"] for result in log["results"]}) == 3
 
 
+@pytest.mark.slow
 def test_text_output_names_the_helm_template(run, scenario):
     result = run("gate", scenario({"noUnread": True}))
 
@@ -129,6 +130,7 @@ def in_sarif(text):
     return f"{where} {result['message']['text']}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("output", "told"),
     [pytest.param("github", in_github, id="github"), pytest.param("sarif", in_sarif, id="sarif")],
@@ -146,6 +148,7 @@ def test_findings_from_stdin_are_annotated_on_the_scenario_file(run, scenario, o
     )
 
 
+@pytest.mark.slow
 def test_all_scenarios_share_manifests_from_stdin(run, scenario):
     path = Path(scenario({"schedulable": "all"}, manifests=["-"]))
     path.write_text(f"{path.read_text()}---\n{path.read_text()}")

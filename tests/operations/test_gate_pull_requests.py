@@ -30,7 +30,7 @@ MISSPELLED = app("web", nodeSelectr={"a": "b"})
 URGENT = [m.priority_class("urgent", 1000), app("api", 1, 2000, priorityClassName="urgent")]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("running", "head", "flags", "failed"),
     [
@@ -58,7 +58,7 @@ def test_gate_without_any_input_is_a_usage_error(run, in_tmp_path):
     assert run("gate", "-c", "cluster.json", "--drain", "a1", "--base", "running.yaml").code == 2
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("annotations", "code"),
     [({}, 0), ({"helm.sh/resource-policy": "keep"}, 1), ({"argocd.argoproj.io/sync-options": "Prune=false"}, 1)],
@@ -83,7 +83,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -114,7 +114,7 @@ def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, he
     assert done.code == (expected != {"existing"})
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "change"),
     [
@@ -138,12 +138,14 @@ def test_new_blocker_is_found_behind_many_existing_ones(gate):
     assert (done.code, changes(result).count("new"), changes(result).count("existing")) == (1, 1, 22)
 
 
+@pytest.mark.slow
 def test_without_a_base_an_existing_failure_counts_and_is_labeled(gate):
     done, result = gate(BLOCKED, [app("api")], expect=DRAINABLE, with_base=False)
 
     assert (done.code, changes(result)) == (1, ["existing"])
 
 
+@pytest.mark.slow
 def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     homeless = m.workload("Deployment", "api", m.pod_spec(100), "nowhere")
     nodes = [*NODES, m.manifest("v1", "Namespace", "kube-system"), m.manifest("v1", "Namespace", "default")]
@@ -153,6 +155,7 @@ def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     assert gate([], [homeless], "--strict-caveats", running=[], nodes=nodes)[0].code != 0
 
 
+@pytest.mark.slow
 def test_invalid_template_fails_unless_the_base_has_it(gate):
     invalid = app("api", restartPolicy="Sometimes")
 
@@ -160,6 +163,7 @@ def test_invalid_template_fails_unless_the_base_has_it(gate):
     assert gate([invalid], [invalid, app("web")], running=[])[0].code == 0
 
 
+@pytest.mark.slow
 def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     deploy([])
     Path("empty").mkdir()
@@ -180,6 +184,7 @@ def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     assert run(*arguments, "broken.yaml", "--allow-caveat", "base-unreadable").code == 0
 
 
+@pytest.mark.slow
 def test_change_may_delete_the_last_manifest(run, in_tmp_path):
     deploy([app("web")])
     Path("empty").mkdir()
@@ -194,6 +199,7 @@ def custom(size):
     return m.manifest("example.com/v1", "Cache", "one", m.NAMESPACE, spec={"size": size, "from": {"name": "settings"}})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "code"),
     [([custom(1), CONFIG_MAP], 0), ([custom(2), CONFIG_MAP], 2), ([custom(1), CONFIG_MAP | {"data": {}}], 2)],
@@ -202,6 +208,7 @@ def test_custom_resource_is_unknown_only_if_it_or_what_it_names_changes(gate, he
     assert gate([custom(1), CONFIG_MAP], [*head, app("web")], "--strict-caveats")[0].code == code
 
 
+@pytest.mark.slow
 def test_scenario_names_its_base(run, in_tmp_path):
     deploy([app("old", 2, 3000)])
     write("ci/head.yaml", [app("new", 2, 3000)])
@@ -213,6 +220,7 @@ def test_scenario_names_its_base(run, in_tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_impact_lists_only_what_changes(gate):
     base = [app("same"), app("scaled"), app("rolled", 1, 100), app("deleted", 1, 200)]
     head = [app("same"), app("scaled", 5), app("rolled", 1, 100, env={"A": "b"}), app("added", 1, 300)]
@@ -232,7 +240,7 @@ def test_impact_lists_only_what_changes(gate):
     jsonschema.validate(json.loads(Path("report.json").read_text()), shipped_schema(Gate))
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("base", "head", "expected"),
     [
@@ -290,6 +298,7 @@ def test_comment_and_screen_stay_within_their_limits(gate, run):
     assert_fits(gate([], [app(f"w{i}", 1, 70) for i in range(70)])[0].out)
 
 
+@pytest.mark.slow
 def test_oversized_comment_is_cut_outside_of_its_folds(gate, monkeypatch):
     monkeypatch.setattr("kschedctl.reports.gate.comment.MAX_CHARACTERS", 2_000)
     comment = gate([], [app(f"w{i}", 1, 10) for i in range(40)], "-o", "markdown")[0].out
@@ -314,6 +323,7 @@ def line_with(path, text):
     return str(next(number for number, line in enumerate(Path(path).read_text().splitlines(), 1) if text in line))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "expected"),
     [("shop/templates/web.yaml", "templates/web.yaml"), ("shop/charts/redis/templates/web.yaml", "values.yaml")],
@@ -334,6 +344,7 @@ def test_helm_findings_point_at_the_chart(run, in_tmp_path, template, expected):
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == path
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flags", [("-k", "prod"), ("-f", "rendered.yaml")])
 def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_path, monkeypatch, flags):
     deploy([])
@@ -351,7 +362,7 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("taken_at", "flags", "code", "warns"),
     [
@@ -382,7 +393,7 @@ def test_stale_snapshot_warns_or_fails(run, in_tmp_path, monkeypatch, taken_at, 
     assert (done.code, "warning" in done.err) == (code, warns)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(
     ("name", "flags", "is_guessed"),
@@ -398,7 +409,7 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "expect",
     [
@@ -411,6 +422,7 @@ def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, exp
     assert gate([], [app("api", replicas, 3000), *others], "--strict-caveats", expect=expect)[0].code == code
 
 
+@pytest.mark.slow
 def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
     running = [app("web"), m.quota({"pods": "3"})]
     _, result = gate(running, [app("web", 4)], expect={"maxPending": 0}, with_base=False)
@@ -418,6 +430,7 @@ def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
     assert margins(result) == []
 
 
+@pytest.mark.slow
 def test_cron_job_runs_again_on_a_saved_state(gate):
     run = {"spec": {"template": {"spec": m.pod_spec(10, restartPolicy="Never")}}}
     report = m.manifest("batch/v1", "CronJob", "report", m.NAMESPACE, spec={"schedule": "@daily", "jobTemplate": run})
@@ -431,6 +444,7 @@ def test_pods_of_a_pruned_namespace_are_deleted_once(gate):
     assert len(result["simulation"]["removed"]) == 3  # two of web, and the one that `deploy` adds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("overhead", "cpu", "names_class"), [("150", 300, True), ("3", 2000, False)])
 def test_advice_names_an_overhead_that_fits_no_node(gate, overhead, cpu, names_class):
     kata = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="a", overhead={"podFixed": {"cpu": overhead}})
@@ -441,6 +455,7 @@ def test_advice_names_an_overhead_that_fits_no_node(gate, overhead, cpu, names_c
     assert ("overhead.podFixed.cpu" in done.out.partition("Next step")[2]) == names_class
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "directories", "annotated"),
     [

@@ -100,7 +100,7 @@ def deploy_troubles(named_troubles):
     Path("cluster.json").write_text(json.dumps(cluster))
 
 
-@pytest.mark.slow("gateway", "helm-release", "wrong-type")
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TROUBLES)
 def test_trouble_stops_only_the_change_that_adds_it(check, name):
     old = TROUBLES[name]("old")
@@ -114,7 +114,7 @@ def test_trouble_stops_only_the_change_that_adds_it(check, name):
     assert (done := check(base, [*old, app("web", 9, 3000)])).code == 1, done.out
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GATE_SEEDS", "40"))))
 def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     generator = random.Random(seed)
@@ -128,6 +128,7 @@ def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     assert done.code == 0, done.out
 
 
+@pytest.mark.slow
 def test_later_pods_that_fail_alike_in_the_base_are_excused(check):
     target = {"kind": "Deployment", "name": "burst"}
     scaler = resource("keda.sh/v1alpha1", "ScaledObject", "burst", scaleTargetRef=target, maxReplicaCount=2)
@@ -165,6 +166,7 @@ def test_document_with_a_known_repeated_key_is_evaluated(check):
     assert [check(repeated(500), repeated(cpu)).code for cpu in (400, 9000)] == [0, 1]
 
 
+@pytest.mark.slow
 def test_change_may_repair_an_invalid_document(check):
     assert check([app("web", "two")], [app("web")]).code == 0
     assert check(["kind: [\n"], [app("web")]).code == 2  # nothing shows what such a base had
@@ -205,7 +207,7 @@ def checkouts(in_tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(Path.cwd()), prepend=":")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(("flag", "base_flag"), [("-f", "--base"), ("-k", "--base-kustomize")])
 @pytest.mark.parametrize(
     ("head", "base", "expected"),
@@ -230,6 +232,7 @@ def test_application_may_be_new_or_deleted_but_not_mistyped(strict, checkouts, f
         assert [(bool(row["before"]), bool(row["after"])) for row in workloads] == expected
 
 
+@pytest.mark.slow
 def test_base_that_does_not_build_can_be_accepted(strict, checkouts):
     arguments = ("-k", "head/apps/broken", "--base-kustomize", "base/apps/broken")
 

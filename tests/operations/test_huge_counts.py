@@ -153,7 +153,7 @@ def test_sweep_counts_all_replicas(run):
     assert trials[0]["placements"] == trials[2]["placements"] != trials[1]["placements"]
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize(
     ("change", "code", "more"),
@@ -187,7 +187,7 @@ def test_workload_over_simulation_pod_limit_is_rejected(run, pods):
     assert "Deployment d/w requests 1,000,000,000 pods; at most 200,000 can be simulated" in result.err
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize("verb", ["explain", "capacity", "preempt"])
 def test_single_pod_commands_finish_on_billion_replica_workload(run, verb, workload):
@@ -208,6 +208,7 @@ def test_pod_limit_applies_to_the_sum_of_workloads(run):
     assert "request more than 200,000 pods in total" in result.err
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -224,6 +225,7 @@ def test_huge_count_in_flag_is_rejected(run, arguments):
     assert (result.code, result.out) == (2, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", [HUGE, 10**15])
 def test_huge_capacity_target_reports_shortfall(run, target):
     result = run_bounded(run, "capacity", "pod.json", "--target", str(target), "-c", "cluster.json")

@@ -12,6 +12,7 @@ from tests.support.pull_requests import app, deploy, key, write
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [lambda n: kschedctl.Scale(key("web"), n), lambda n: kschedctl.AddNode(n, "a1")])
 def test_count_must_not_be_negative(change):
     deploy([app("web")])
@@ -30,6 +31,7 @@ def test_quiet_gate_still_prints_its_error(run, arguments):
     assert (done.code, done.err.count("error: ")) == (2, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change", [lambda mode: kschedctl.FailDomain(m.ZONE, "a", mode), lambda mode: kschedctl.RemoveNode("a1", mode)]
 )

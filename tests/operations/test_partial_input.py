@@ -156,7 +156,7 @@ def rollout_report(command, nodes, cpu, fields, others=()):
     return cli.ask_json(f"{command} web.json --no-fixes -n shop", snapshot, exit_codes=cli.ANY_VERDICT).report
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate --strategic-patch", "simulate -f", "gate -f"])
 @pytest.mark.parametrize(("cpu", "fields", "verdict"), ROLLOUTS.values(), ids=ROLLOUTS)
 def test_quota_that_stops_a_rollout_partway_needs_no_nodes(command, cpu, fields, verdict):
@@ -188,7 +188,7 @@ LATER_STEPS = {
 }
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "needed"), LATER_STEPS.values(), ids=LATER_STEPS)
 def test_advised_quota_is_the_least_that_lets_every_step_pass(release, needed):
     def report(cpu):

@@ -10,6 +10,7 @@ from tests.support.check_clusters import app, nodes
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
+@pytest.mark.slow
 def test_shrink_offers_no_fix_that_it_would_ignore():
     members = nodes()
     cluster = [*members, *karpenter(members, 4), *app("web", "a1", "a2", cpu=3000)]

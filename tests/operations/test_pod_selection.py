@@ -53,7 +53,7 @@ def caveats_of(done):
     return [caveat["code"] for caveat in report["cluster"]["caveats"]]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidate", "pods"),
@@ -88,6 +88,7 @@ def test_report_says_how_many_replicas_were_evaluated(run, verb, candidate, pods
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_single_replica_workload_gets_no_simulate_hint(run, verb, replicas):
@@ -117,6 +118,7 @@ def test_existing_workload_is_evaluated_as_one_more_replica(run, verb, reference
     assert "To see how many fit: kschedctl capacity deployment/api -n shop -c cluster.yaml" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_bare_pod_is_reported_by_name_without_workload(run, verb):
     result = run(verb, *inputs([pod("web")]), "-o", "json")
@@ -124,7 +126,7 @@ def test_bare_pod_is_reported_by_name_without_workload(run, verb):
     assert "default/web" in run(verb, *inputs([pod("web")]), "-q").out
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("beside", "cluster", "told"),
@@ -166,6 +168,7 @@ def test_node_added_by_manifest_does_not_fail_strict_caveats(run, verb):
     assert run(verb, *inputs([node("n9"), pod("web")]), "--strict-caveats").code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_pod_with_node_name_gets_scheduler_bypass_caveat(run, verb):
     result = run(verb, *inputs([pod("web", "n1")]))
@@ -183,7 +186,7 @@ LEFT_OUT = "pod group default/train-w is ignored, because feature gate GenericWo
 BOTH_GATES = "--feature-gates GenericWorkload=true,GangScheduling=true"
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("version", "membership", "code", "told"),
@@ -218,6 +221,7 @@ def test_caveat_says_pod_group_is_ignored_without_feature_gate(run, verb, versio
     assert code not in caveats_of(run(verb, *inputs([pod("w-0")]), "-o", "json", *options))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "codes"),
     [
@@ -312,7 +316,7 @@ def test_bound_pod_is_evaluated_as_if_recreated(run, verb, expected):
 NAMESPACE = plain("Namespace", "prod")
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidates", "cluster", "missing"),
@@ -342,6 +346,7 @@ def test_missing_namespace_is_reported_as_caveat(run, verb, candidates, cluster,
     assert run(verb, *inputs(candidates, cluster), "--strict-caveats").code == (2 if missing else 0)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("version", "kind", "right"),
@@ -361,6 +366,7 @@ def test_wrong_api_version_error_suggests_the_correct_one(run, verb, version, ki
         assert f"Write apiVersion: {right}." in result.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_object_in_unsupported_api_version_is_ignored_with_caveat(run, verb):
     claim = plain("ResourceClaim", "c", "resource.k8s.io/v1alpha3", spec={})
@@ -391,6 +397,7 @@ OWNED["metadata"]["ownerReferences"] = [
 ]
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("reference", "cluster", "message", "hint"),

@@ -41,7 +41,7 @@ _CLUSTER = [
 ]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("verb", "arguments", "manifests", "told"),
     [
@@ -97,6 +97,7 @@ def test_priority_flag_overrides_pod_priority_for_preemption(run, verb, argument
     assert f"Simulated: priority {arguments[-1]}" in text
 
 
+@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize(
     ("change", "manifests", "problem"),
     [

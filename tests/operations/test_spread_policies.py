@@ -19,6 +19,7 @@ _CLUSTER = [
 ]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("policies", "pods", "told"),
     [

@@ -36,7 +36,7 @@ def without_suggestions(text):
     return json.loads(text, object_hook=lambda fields: fields | from_search)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.filterwarnings("default::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):
@@ -81,7 +81,7 @@ def verdict_of(result):
     return result.exit_code, result.report["verdict"], [entry["workload"] for entry in result.report["blocked"]]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS_WITH_FIXES)
 def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
     expected = cli.run(*command.split(), "-o", "json")
@@ -95,7 +95,7 @@ def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
     assert result.report["fixes"] == []
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("name", causes.CASES)
 def test_error_in_any_part_of_the_search_keeps_the_verdict_for_every_cause(name, in_tmp_path):

@@ -73,7 +73,6 @@ def report(in_tmp_path, monkeypatch):
     return run
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     out = report(command, cpu="2", replicas=4).stdout
@@ -83,7 +82,7 @@ def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     golden(GOLDEN / f"cloud-{command}.txt", out)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_already_pending_pods_have_their_own_label(report, command):
     out = report(command, objects=[STALE]).stdout
@@ -95,7 +94,7 @@ def test_already_pending_pods_have_their_own_label(report, command):
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", WITH_IGNORE_PENDING)
 def test_ignore_pending_is_suggested_only_if_it_helps(report, command):
     ignored = report(command, "--ignore-pending", objects=[STALE])
@@ -106,7 +105,7 @@ def test_ignore_pending_is_suggested_only_if_it_helps(report, command):
     assert "default/stale" in ignored.stdout
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "plan", "shrink", "capacity"])
 def test_a_quota_and_its_fix_precede_every_table(report, command):
     manifests = ["release.json"] if command == "shrink" else []
@@ -125,17 +124,20 @@ def test_a_failing_gate_shows_cause_and_fix(report, output):
     assert "lower the cpu request" in text
 
 
+@pytest.mark.slow
 def test_compare_omits_a_fully_cordoned_zone_from_the_balance(report):
     _, changed = report("compare", "-o", "json", cpu="2").report["sides"]
 
     assert changed["balance"][0]["zones"] == [0.875, 0.875]
 
 
+@pytest.mark.slow
 def test_blocked_drain_has_no_utilization(report):
     assert "AFTER" in report("drain", "-o", "wide").stdout
     assert "AFTER" not in report("drain", "-o", "wide", objects=[pod("bare", NODES[0], cpu="100m")]).stdout
 
 
+@pytest.mark.slow
 def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
     large = node("large", cpu="16", labels={"karpenter.sh/nodepool": "batch"})
 

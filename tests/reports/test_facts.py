@@ -48,6 +48,7 @@ def screen_of(case, *options):
     return cli.run(*case.arguments, "--no-fixes", *options).text
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
 def test_each_node_is_in_one_row_with_all_its_reasons(case):
     rows = [row for row in facts_of(case)["nodes"] if row["nodes"] != ["b2"]]
@@ -170,6 +171,7 @@ def test_gate_has_the_same_evictions_as_a_drain(min_available):
     assert facts_of(Case(f"gate {path}", cluster))["evictions"] == expected
 
 
+@pytest.mark.slow
 def test_gate_names_the_pool_of_many_nodes():
     case = Case("gate", [labeled(m.node(f"ip-10-0-7-{i}"), {"pool": "general"}) for i in range(9)], [LARGE])
     facts_of(case)

@@ -22,6 +22,7 @@ PLANS = {
 }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("plan", PLANS)
 def test_lost_margins_are_never_cut(run, monkeypatch, plan):
@@ -40,6 +41,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
             assert ["1", report.nodes[0].name] in [line.split()[:2] for line in screen.splitlines()]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 def test_passing_gate_with_a_doubt_and_a_lost_margin_fits_a_terminal(monkeypatch):
     monkeypatch.setenv("COLUMNS", str(COLUMNS))

@@ -19,6 +19,7 @@ def database(name, *node_names):
     return running(m.stateful_set(name, len(node_names), m.pod_spec(100), zonal=True), *node_names)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "objects", "expected"),
     [
@@ -45,6 +46,7 @@ def test_workload_is_down_only_if_no_replica_keeps_running(command, objects, exp
     assert (" down" in text) is bool(expected)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 def test_complete_outage_leads_and_blames_the_volume(mode):
     cluster = [*nodes(), *database("kafka", "b1", "a1"), *database("orders", "a2")]
@@ -72,6 +74,7 @@ def test_simulated_pending_pod_is_not_ready():
     assert {status["ready"] for item in report["items"] for status in item["pod"]["statuses"]} == {2}
 
 
+@pytest.mark.slow
 def test_suggest_shows_no_additional_replica_while_pods_are_pending():
     text = cli.ask("explain deploy/web -n shop --suggest", [m.node("a1"), *app("web", "a1", "", cpu=3000)]).text
 
@@ -89,6 +92,7 @@ def test_since_says_how_much_a_new_workload_takes():
     assert "The missing cpu goes to agent, which takes 700m per node" in text
 
 
+@pytest.mark.slow
 def test_step_for_another_cause_says_so():
     lost = app("api", "", pod={"nodeSelector": {m.ZONE: "aa"}})
 

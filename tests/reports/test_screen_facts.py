@@ -24,6 +24,7 @@ def screen(command, cluster, release=(), **files):
     return " ".join(cli.run(*case.arguments).stdout.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("allowed", [0, 1])
 def test_headline_of_preempt_names_a_violated_pdb(allowed):
     pdb = m.pdb("web", maxUnavailable=allowed) | {"status": {"disruptionsAllowed": allowed}}
@@ -39,6 +40,7 @@ def test_preemption_policy_is_quoted_only_in_the_event():
     assert screen("preempt --dry-run -o wide", cluster, [URGENT]).count("not eligible") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_bare", [True, False])
 def test_gate_says_that_a_preempted_pod_is_lost(is_bare):
     victim = [s.pod("web", spec=m.pod_spec(3000))] if is_bare else app("web", "a1", cpu=3000)
@@ -48,6 +50,7 @@ def test_gate_says_that_a_preempted_pod_is_lost(is_bare):
     assert ("no controller" in text) is is_bare
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", [[], [web()]], ids=["only pending pods", "with a release"])
 def test_ignoring_pending_pods_is_offered_only_beside_another_request(release):
     text = screen("simulate", [m.node("a1"), m.pod("big", m.pod_spec(9000))], release)
@@ -55,10 +58,12 @@ def test_ignoring_pending_pods_is_offered_only_beside_another_request(release):
     assert ("--ignore-pending" in text) is bool(release)
 
 
+@pytest.mark.slow
 def test_gate_does_not_offer_to_accept_an_invalid_manifest():
     assert "--allow-caveat" not in screen("gate", [m.node("a1")], [web() | {"metadata": {"name": "Web_1"}}])
 
 
+@pytest.mark.slow
 def test_result_of_since_is_no_caveat():
     earlier = [s.node("a1"), s.pod("other")]
 
@@ -86,6 +91,7 @@ def test_continued_sentence_keeps_the_case_of_a_kind(text, expected):
     assert lower_first(text) == expected
 
 
+@pytest.mark.slow
 def test_huge_cpu_request_has_one_unit():
     text = screen("explain", [m.node("a1")], [web(**container(resources={"requests": {"cpu": "600"}}))])
 

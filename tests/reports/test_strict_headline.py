@@ -9,7 +9,7 @@ from tests.support.builders import node, pod
 from tests.support.own_formats import catalogue, scenario
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [

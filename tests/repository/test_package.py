@@ -52,7 +52,7 @@ def installed(tmp_path_factory):
     return folder
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("start", [("-m", "kschedctl"), ("-c", "from kschedctl.commands.main import run; run()")])
 def test_cli_runs_from_installed_layout(installed, tmp_path, start):
     fixture = ROOT / "fixtures/quickstart"

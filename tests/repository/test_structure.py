@@ -131,7 +131,9 @@ def uses_of_the_process(tree):
 
 
 def test_library_does_not_print_exit_or_read_environment():
-    paths = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
+    library = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
+    # The search for text avoids walking every tree.
+    paths = [path for path in library if re.search(r"print\(|exit\(|sys\.|os\.", path.read_text())]
     uses = [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))]
     assert uses == [("kschedctl/parallel/forks.py", "os._exit")]  # it ends its own child, not the caller's process
 

@@ -20,7 +20,7 @@ def replay(ask, *entries):
     )
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "code"),
     [

@@ -29,7 +29,7 @@ LIMITS = [
 ]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifests", "expected"),
     [
@@ -53,6 +53,7 @@ def test_simulate_reports_the_stage_and_the_object(ask, manifests, expected):
     assert blocked_by(msgspec.to_builtins(report)) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "expected"),
     [

@@ -34,6 +34,7 @@ GATE = "gate -c cluster.json -f chart.json --base base.json --strict-caveats"
 OPTIONS = f"{ARGO}sync-options"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "expected"), [("seed", 0), ("data", 0), ("backup", 1)])
 def test_hooks_of_equal_weight_run_by_name_and_then_by_kind(ask, name, expected):
     chart = [
@@ -50,11 +51,13 @@ def test_helm_deletes_a_succeeded_hook_when_its_phase_ends(ask, policy, expected
     assert ask(STRICT, cluster=WITH_DISK, chart=[claim, deployment("db", 1, volumes=VOLUMES)])[0] == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("events", "expected"), [("pre-install,test", 1), ("pre-install,crd-install", 0)])
 def test_helm_skips_a_hook_with_an_invalid_event(ask, events, expected):
     assert ask(STRICT, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "expected"), [("shop", 0), ("other", 1)])
 def test_new_workload_in_an_installed_release_runs_no_install_hook(ask, release, expected):
     cluster = with_live(RUNNING, annotated, {"meta.helm.sh/release-name": "shop"})
@@ -68,6 +71,7 @@ def test_changed_hook_is_rejected_unless_its_previous_run_is_deleted(ask, policy
     assert caveats(ask(SIMULATE, cluster=[*CLUSTER, job("1") | COMPLETE], chart=[changed])[1]) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("idle", [with_spec(job("1"), suspend=True), with_spec(deployment("a", 1), paused=True)])
 @pytest.mark.parametrize(("number", "expected"), [(-1, ["wave-deadlock"]), (0, []), (1, [])])
 def test_suspended_object_holds_back_later_waves(ask, idle, number, expected):
@@ -107,7 +111,7 @@ def test_force_with_server_side_apply_depends_on_the_version(ask, force, expecte
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == expected
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("mark", [annotated, labeled])
 @pytest.mark.parametrize(
     ("option", "value", "expected"), [("reconcile", "disabled", 1), ("ssa", "Ignore", 1), ("ssa", "IfNotPresent", 0)]
@@ -117,6 +121,7 @@ def test_flux_skips_an_object_for_its_live_metadata(ask, mark, option, value, ex
     assert ask(SIMULATE, cluster=cluster, chart=[deployment("old", 1), web()])[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mark", "entries", "expected"),
     [
@@ -153,7 +158,7 @@ def kustomization(name, *dependencies, **spec):
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [
@@ -187,6 +192,7 @@ def test_directories_assign_objects_and_a_patch_keeps_their_order(ask, tmp_path)
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("claim_owner", "user_owner", "expected"), [("b", "b", 0), ("a", "b", 1), ("b", "a", 1)])
 def test_pvc_and_its_first_pod_need_the_same_kustomization(ask, claim_owner, user_owner, expected):
     chart = [kustomization("a", wait=True), kustomization("b", "a"), member(web(1), "a"), member(job("1"), "b")]
@@ -199,12 +205,14 @@ def test_cycle_of_dependencies_is_ignored(ask):
     assert ask(SIMULATE, cluster=CLUSTER, chart=chart)[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("force", "expected"), [(True, 0), (False, 1)])
 def test_kustomization_forces_its_objects(ask, force, expected):
     chart = [kustomization("apps", force=force), member(job("2"), "apps")]
     assert ask(STRICT, cluster=[*CLUSTER, job("1") | COMPLETE], chart=chart)[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("prune", "expected"), [(True, 0), (False, 1)])
 def test_kustomization_may_not_prune(ask, prune, expected):
     chart, base = ([kustomization("apps", prune=prune), member(obj, "apps")] for obj in (web(), deployment("old", 3)))

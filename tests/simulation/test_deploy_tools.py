@@ -34,7 +34,7 @@ from tests.support.releases import (
 )
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", [dict, as_pod])
 @pytest.mark.parametrize(
     ("events", "expected"),
@@ -45,7 +45,7 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
     assert ask(f"{SIMULATE} --no-fixes", cluster=RUNNING, chart=chart)[0] == expected
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
@@ -53,6 +53,7 @@ def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", cluster=CLUSTER, chart=chart)[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("marker", "expected"), [(f"{ARGO}tracking-id", 1), ("meta.helm.sh/release-name", 0)])
 def test_live_objects_show_which_tool_runs_helm_hooks(ask, marker, expected):
     cluster = [annotated(obj, {marker: "web"}) if obj["kind"] == "Deployment" else obj for obj in RUNNING]
@@ -60,6 +61,7 @@ def test_live_objects_show_which_tool_runs_helm_hooks(ask, marker, expected):
     assert ask(SIMULATE, cluster=cluster, chart=[wave(web(), 0), install_hook])[0] == expected
 
 
+@pytest.mark.slow
 def test_unhealthy_wave_blocks_later_waves(ask):
     chart = [
         wave(deployment("c", 1), 10),
@@ -72,17 +74,20 @@ def test_unhealthy_wave_blocks_later_waves(ask):
     assert blockers(report) == {"b": ("unschedulable", None), "c": ("sync-wave", "b"), "migrate": ("sync-wave", "b")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "expected"), [(-1, 1), (0, 0), (1, 0)])
 def test_wave_cannot_use_the_capacity_that_a_later_wave_frees(ask, number, expected):
     chart = [web(1), wave(deployment("api", 2), number)]
     assert ask(SIMULATE, cluster=RUNNING, chart=chart)[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "expected"), [(-1, 0), (0, 1)])
 def test_job_of_an_earlier_wave_frees_its_resources(ask, number, expected):
     assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), wave(job("3"), number)])[0] == expected
 
 
+@pytest.mark.slow
 def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "big-1"}
     pending = pod("big-1-a", cpu="9", owner=owner, labels={"app": "big", "pod-template-hash": "1"})
@@ -95,6 +100,7 @@ def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
     assert (code, [finding["workload"] for finding in findings]) == (1, ["Deployment/big"])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("mode", "number", "expected"),
     [("WaitForFirstConsumer", -1, 1), ("WaitForFirstConsumer", 0, 0), ("Immediate", -1, 0), ("Immediate", 1, 1)],
@@ -123,6 +129,7 @@ def test_quota_is_raised_in_its_own_step(ask, events, expected):
     )
 
 
+@pytest.mark.slow
 def test_limit_range_applies_to_the_pods_of_its_step(ask):
     limits = {
         "limits": [{"type": "Container", "defaultRequest": {"example.com/x": "1"}, "default": {"example.com/x": "1"}}]
@@ -169,6 +176,7 @@ def test_argo_cd_prunes_what_helm_would_keep(prune):
     assert prune([annotated(deployment("old", 3), {"helm.sh/resource-policy": "keep"})], [web()], cluster)[0] == 0
 
 
+@pytest.mark.slow
 def test_snapshot_keeps_an_annotation_that_only_the_live_object_has(ask):
     cluster = [annotated(obj, {f"{FLUX}prune": "disabled"}) for obj in OLD]
     ask("snapshot convert cluster.json -o snapshot.json", cluster=cluster, chart=[web()], base=[deployment("old", 3)])
@@ -179,12 +187,14 @@ def test_waves_are_pruned_in_reverse(prune):
     assert prune([wave(deployment("old", 3), 1), wave(deployment("gone", 1), -1)], [web()])[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("events", "expected"), [("pre-install", 1), ("post-install", 0)])
 def test_pre_hook_runs_before_pruning(prune, events, expected):
     chart = [web(1), annotated(job("2"), {"helm.sh/hook": events})]
     assert prune([deployment("old", 3)], chart)[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("legacy", (1, True))])
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("legacy", "shop")]
@@ -209,6 +219,7 @@ def test_changed_job_runs_again_if_its_tool_replaces_it(ask, annotations, cpu, e
     assert (code, scheduled(report), caveats(report)) == (expected, {"migrate": 1 - expected}, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("annotations", [{}, {f"{ARGO}sync-options": "Replace=true"}])
 def test_changed_job_is_otherwise_rejected_and_must_fit_if_that_is_allowed(ask, annotations):
     files = {"cluster": [*CLUSTER, job("1") | COMPLETE], "chart": [annotated(job("9"), annotations)]}
@@ -216,12 +227,14 @@ def test_changed_job_is_otherwise_rejected_and_must_fit_if_that_is_allowed(ask, 
     assert ask(f"{SIMULATE} --allow-caveat apply-rejected")[0] == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("annotations", "expected"), [(FORCE, 0), (REPLACE, 1)])
 def test_unchanged_job_runs_again_only_if_it_is_always_replaced(ask, annotations, expected):
     cluster = [*CLUSTER, job("9") | COMPLETE]
     assert ask(SIMULATE, cluster=cluster, chart=[annotated(job("9"), annotations)])[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "value", "cluster", "expected"),
     [("reconcile", "disabled", CLUSTER, 0), ("ssa", "IfNotPresent", RUNNING, 0), ("ssa", "IfNotPresent", CLUSTER, 1)],
@@ -244,7 +257,7 @@ APPLICATION = ("argoproj.io/v1alpha1", "Application")
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [
@@ -275,6 +288,7 @@ def test_accepting_the_id_of_earlier_releases_accepts_an_unrendered_resource(ask
     assert [caveat["accepted"] for caveat in report["findings"] if caveat["code"] == "not-rendered"] == [True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("spec", "expected"), [({}, []), ({"patches": [{}]}, ["not-rendered"])])
 def test_files_of_its_directory_render_a_kustomization_without_patches(ask, tmp_path, spec, expected):
     (tmp_path / "apps/shop").mkdir(parents=True)

@@ -34,6 +34,7 @@ def test_drain_recreates_stateful_set_pods_after_other_pods(ask):
     assert placements(ask, "old", [*nodes, *pods]) == (1, {"db-0": None, "web-0": "a"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), [("old-1", "old-2"), ("old-2", "old-1")])
 def test_replacement_order_does_not_depend_on_drained_node_names(ask, first, second):
     nodes = [node(name, "z1", cpu="8") for name in (first, second)]
@@ -43,11 +44,13 @@ def test_replacement_order_does_not_depend_on_drained_node_names(ask, first, sec
     assert result == (0, {"api-0": "a", "web-0": "b"})
 
 
+@pytest.mark.slow
 def test_stateful_set_pod_on_an_unreachable_node_is_not_replaced(ask):
     lost = node("old", "z1", cpu="8") | {"spec": {"taints": [UNREACHABLE]}}
     assert placements(ask, "old", [lost, node("a", "z2"), stateful("db-0", "old")]) == (1, {"db-0": None})
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("change", "priorities"),
     [
@@ -69,6 +72,7 @@ def test_scale_delete_or_priority_after_a_drain_affects_replacements(ask, change
     assert {p["name"]: p["detail"]["pod"]["priority"] for p in report["pods"]} == priorities
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
 def test_rollout_during_a_drain_does_not_restart_the_grace_period(ask, kind):
     old = workload(kind, "web", 2)
@@ -107,6 +111,7 @@ def random_budgeted_cluster(rng):
         yield {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
 
 
+@pytest.mark.slow
 def test_skipping_the_requests_to_a_used_up_pdb_changes_no_eviction(monkeypatch, sample_size):
     def evictions(seed):
         session = Session(objects(random_budgeted_cluster(random.Random(seed))), CONFIGURATION)

@@ -54,7 +54,7 @@ def assumed_paths(report):
     return {setting["path"] for note in notes for setting in note["settings"]}
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize(
     ("cluster", "spec", "verdict", "path"),
@@ -86,6 +86,7 @@ def test_pvc_is_provisioned_unless_it_is_stated_to_be_pending(phase, is_blocked)
     assert bool(report_from_yaml("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["blocked"]) == is_blocked
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("nodes", "replicas", "verdict"),
     [
@@ -101,7 +102,7 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
     )
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "gate"])
 @pytest.mark.parametrize(
     ("nodes", "spec", "path"),
@@ -145,7 +146,7 @@ def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
     assert (report["verdict"], "pods-assumed" in codes(report)) == (verdict, True)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "workloads",
     [
@@ -171,6 +172,7 @@ def test_pods_that_cannot_be_supplied_make_the_answer_unknown(command, objects):
     assert (report["verdict"], "workload-pods-missing" in codes(report)) == ("unknown", True)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize(
     "objects",
@@ -184,6 +186,7 @@ def test_workload_whose_pods_are_refused_never_passes(command, objects):
     assert report_from_yaml(command, [node(), *objects])["verdict"] != "yes"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("min_available", "victim"), [(0, "low"), (1, "middle")])
 def test_preemption_uses_the_computed_status_of_a_pdb(min_available, victim):
     pods = [m.pod(name, m.pod_spec(2000, nodeName="a", priority=i)) for i, name in enumerate(("low", "middle"))]
@@ -199,7 +202,7 @@ def test_exported_objects_stay_as_they_are():
     assert Cluster.load(path).objects == load([path]).objects
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["yaml", "json", "list"])
 @pytest.mark.parametrize(
     "fields", [{"spec": {"taint": []}}, {"status": {"capacity": SIZE, "alocatable": SIZE}}, {"labels": {"a": "b"}}]
@@ -216,6 +219,7 @@ def test_misspelled_field_makes_the_answer_unknown(form, fields):
     assert result(exported(node() | fields)) == ("yes", False)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 def test_namespace_that_an_affinity_selects_is_named_if_it_is_missing(command):
     by_name = {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}}
@@ -235,6 +239,7 @@ def test_mistyped_node_name_makes_the_answer_unknown():
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("classes", "verdict"), [([], "unknown"), ([m.priority_class("own", 1)], "yes")])
 def test_victim_needs_a_known_priority(classes, verdict):
     victim = m.pod("victim", m.pod_spec(4000, nodeName="a", priorityClassName="own"))
@@ -242,6 +247,7 @@ def test_victim_needs_a_known_priority(classes, verdict):
     assert report_from_yaml("preempt", cluster, new_pod(priorityClassName="high"))["verdict"] == verdict
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["capacity --target 9 --shape type.yaml", "plan --catalogue types.yaml"])
 @pytest.mark.parametrize(("template", "is_named"), [(node("b"), True), (m.node("b"), False)])
 def test_node_type_without_a_pod_limit_is_named(command, template, is_named):
@@ -251,6 +257,7 @@ def test_node_type_without_a_pod_limit_is_named(command, template, is_named):
     assert ("status.allocatable.pods" in result.stderr) == is_named
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 def test_applied_node_keeps_what_was_supplied_for_it(command):
     pod = new_pod(nodeSelector={m.HOSTNAME: "a", "kubernetes.io/os": "linux"})

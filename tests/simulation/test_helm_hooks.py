@@ -7,7 +7,7 @@ from tests.support.own_formats import catalogue, caveats, scenario
 from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook, scheduled, web
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
@@ -29,6 +29,7 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
     assert report["load"][0]["after"]["requested"] == 3000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
@@ -45,6 +46,7 @@ def test_parallel_hook_pods_may_run_one_after_another(ask):
     assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), helm_hook("pre-install", "3", parallelism=3)])[0] == 0
 
 
+@pytest.mark.slow
 def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     chart = [
         web(),
@@ -58,6 +60,7 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     assert ask("gate gate.json -f chart.json -c cluster.json", gate=gate)[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
@@ -66,11 +69,13 @@ def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, 
     assert ask(f"{SIMULATE} --rollout {rollout}", cluster=[*RUNNING, done], chart=chart)[0] == expected
 
 
+@pytest.mark.slow
 def test_old_pods_are_recreated_after_the_hook(ask):
     chart = [web(4), helm_hook("pre-upgrade", "1")]
     assert scheduled(ask(f"{SIMULATE} --rollout recreate", cluster=RUNNING, chart=chart)[1])["web"] == 4
 
 
+@pytest.mark.slow
 def test_pre_hook_cannot_use_a_pvc_of_the_release(ask):
     size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": size}
@@ -80,6 +85,7 @@ def test_pre_hook_cannot_use_a_pvc_of_the_release(ask):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "replicas"), [("--scale deployment/web=4", 4), ("--replicas min", 2), ("--replicas max", 4)]
 )
@@ -99,7 +105,7 @@ def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, repl
     assert (code, scheduled(report)["web"]) == (0, replicas)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("events", "free", "cost"), [("pre-install", 4, 1), ("post-install", 4, 2), ("pre-install", 1, 2)]
 )
@@ -114,6 +120,7 @@ def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
     assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[helm_hook("test", "9")])[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)])
 def test_hooks_in_a_replay_are_a_caveat(ask, events, has_caveat):
     report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[helm_hook(events), web()])[1]

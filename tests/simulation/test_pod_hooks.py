@@ -127,7 +127,7 @@ COMMANDS = [
 ]
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("controller", "code"),
@@ -138,7 +138,7 @@ def test_hook_decides_the_verdict(answer, register, controller, code, command):
     assert answer(command)[0] == code
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("controller", "stage"), [(Holds, "hold"), (Refuses, "create")])
 @pytest.mark.parametrize(
     "command",
@@ -175,7 +175,7 @@ def test_hook_acts_on_both_sides_of_a_comparison(answer, register, controller, p
     assert repr(answer("compare pod.json --to-version 1.36")).count("'placed': 1") == placed
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("controller", [Holds, Refuses])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity", "gate release.json -f"])
@@ -221,7 +221,7 @@ def test_capacity_with_a_hook_respects_quota(answer, register):
     assert (after["sets"], after["blockedBy"]["name"]) == (3, "q")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("controller", "in_bulk"), [(Allows, False), (HoldsOthers, True)])
 def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatch, controller, in_bulk):
     monkeypatch.setattr("kschedctl.workloads.limits.MIN_GENERATED_PODS", 0)
@@ -241,6 +241,7 @@ def test_hook_sees_a_replica_only_in_its_turn(answer, register):
     assert report["workloads"][0]["blockedBy"]["code"] == "queued"
 
 
+@pytest.mark.slow
 def test_fix_is_not_offered_if_the_fixed_pod_is_held(answer, register):
     def changed_fields():
         report = answer("explain pod.json --suggest", pod=pod("new", cpu="5"))[1]
@@ -276,7 +277,7 @@ def test_held_pod_is_released_when_another_is_deleted(answer, register):
 GANG = Path(__file__).parents[2] / "fixtures" / "gang"
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("controller", "passes"), [(Holds, False), (Refuses, False), (Releases, True)])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity"])
 def test_hook_acts_on_the_members_of_a_pod_group(register, controller, passes, command):

@@ -60,12 +60,14 @@ def test_replacement_gets_the_new_default(kind, field, resources):
     assert verdict(cluster, []) == "no"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("template", "request_"), [(cpu("5"), "5"), (cpu("5", "limits"), "5"), ({}, "6")])
 def test_request_of_a_template_or_a_webhook_stays(template, request_):
     cluster = [*stuck(spec(template), spec(template | cpu(request_))), limit_range("5")]
     assert verdict(cluster, [limit_range("1")]) == "no"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("settings", "added"),
     [
@@ -79,6 +81,7 @@ def test_replacement_follows_its_runtime_class(settings, added):
     assert verdict([*stuck(template, template), runtime_class()], [runtime_class(**settings)]) == "no"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("amount", "expected"), [("1", "yes"), ("6", "no")])
 def test_daemon_set_pod_comes_from_the_new_template(amount, expected):
     on_delete = {"updateStrategy": {"type": "OnDelete"}}
@@ -107,6 +110,7 @@ def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
     assert verdict([*cluster, m.node("a2")], fix, "--delete shop/pod/web-1-x") == "yes"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("resources", "fix"), [({}, []), ({}, [limit_range("1")]), (cpu("5"), [])])
 def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
     owner, pod = stuck(spec(resources), spec(cpu("5")))
@@ -115,6 +119,7 @@ def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
     assert (group["cause"].get("object") or {}).get("kind") == (None if resources else "LimitRange")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("amount", "kind"), [("1", "move"), ("5", "request")])
 def test_deleting_the_pending_pod_is_the_fix_after_a_lower_default(amount, kind):
     cluster = [*stuck(spec(), spec(cpu("5"))), limit_range("5")]

@@ -56,12 +56,14 @@ def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, pl
     assert not any("no rollout" in note for note in report["notes"])
 
 
+@pytest.mark.slow
 def test_pending_surge_pod_is_not_deleted_as_surplus(ask):
     manifest, objects = deployment("", old_spec=NEW)
     code, report = ask(SIMULATE, c=[m.node("a1", cpu=6000), *objects], m=manifest)
     assert (code, report["pending"][0]["pods"]) == (1, ["shop/web-v2-a"])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("build", [deployment, stateful_set])
 @pytest.mark.parametrize(("cpu", "stuck"), [(4000, True), (8000, False)])
 def test_unfinished_rollout_that_would_get_stuck_is_a_caveat(ask, build, cpu, stuck):
@@ -69,6 +71,7 @@ def test_unfinished_rollout_that_would_get_stuck_is_a_caveat(ask, build, cpu, st
     assert (code, "workload-unfinished" in caveats(report)) == (0, stuck)
 
 
+@pytest.mark.slow
 def test_unfinished_rollout_is_a_caveat_only_if_the_change_affects_it(ask):
     cluster = [m.node("a1", cpu=2000), m.node("b1"), *deployment("b1")[1]]
     assert "workload-unfinished" not in caveats(ask(SIMULATE, c=cluster, m=m.pod("other", OLD))[1])
@@ -98,6 +101,7 @@ def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, 
     assert sum(len(group["pods"]) for group in report["notCreated"]) == (kind == "StatefulSet")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "uncertain"), [(1000, True), (2000, False)])
 def test_rollback_keeps_the_pods_of_its_replica_set(ask, cpu, uncertain):
     code, report = ask(SIMULATE, c=[m.node("a1", cpu=cpu), *deployment("")[1]], m=m.deployment("web", 2, OLD))

@@ -24,6 +24,7 @@ def test_release_candidate_1_38_is_not_the_default_version():
     assert (str(DEFAULT), str(NEWEST)) == ("1.37", "1.38")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "code"), [("1.37", 0), ("1.38", 1)])
 def test_victim_of_a_resize_competes_with_new_pods_in_1_38(ask, resizing, version, code):
     command = f"simulate p.json -c c.json --kubernetes-version {version}"
@@ -44,6 +45,7 @@ def test_preempt_evaluates_a_deferred_resize(ask, resizing, name):
     assert (report["outcome"], report["resize"]) == ("Preempts", True)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flags", [(), ("--redact", "names")])
 @pytest.mark.parametrize(("evaluated", "preempts"), [(1, True), (2, False)])
 def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, flags, evaluated, preempts):
@@ -55,6 +57,7 @@ def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, f
     assert ["resize-preempts" in caveats(report) for report in (plain, saved)] == [preempts] * 2
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("strategy", "code"), [("RollingUpdate", 1), ("Recreate", 0)])
 def test_stateful_set_recreate_strategy_deletes_all_replicas_first(ask, strategy, code):
     apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"old": "yes"}}}
@@ -75,6 +78,7 @@ DEVICE_CLASS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "manifest", "flags"),
     [
@@ -93,6 +97,7 @@ def test_unsimulated_alpha_features_are_caveats(ask, cluster, manifest, flags):
     assert "feature-not-simulated" in set(caveats(plain)) & set(caveats(saved))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("kubelet", "flags", "version", "counts"),

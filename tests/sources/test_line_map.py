@@ -105,6 +105,7 @@ def test_indented_json_has_a_line_for_every_field(data):
     assert result == sorted(set(result))
 
 
+@pytest.mark.slow
 @given(DATA)
 def test_json_and_yaml_parsers_give_same_line_numbers(data):
     text = json.dumps(data, indent=1).encode()

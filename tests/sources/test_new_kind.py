@@ -127,11 +127,13 @@ def test_names_are_redacted_consistently(folder):
     assert added["spec"]["priorityClassSource"] == "pod"
 
 
+@pytest.mark.slow
 def test_role_lists_both_kinds(folder):
     lines = snapshot(folder, "rbac", "-o", "table").splitlines()
     assert {"list  workloads.scheduling.k8s.io", f"list  workloads.{GROUP}"} <= set(lines)
 
 
+@pytest.mark.slow
 def test_names_messages_and_versions_belong_to_their_own_kind(folder):
     script = f"""
 from kschedctl.scheduler.framework.versions import parse_version

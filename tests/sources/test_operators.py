@@ -180,6 +180,7 @@ def test_unsimulated_custom_resource_field_is_a_caveat(ask, resource):
     assert "custom-fields-ignored" in caveats(ask(SIMULATE, cluster=CLUSTER, release=resource)[1])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate gate.json", "capacity", "plan --catalogue types.json"])
 def test_headline_mentions_uncounted_custom_resources(ask, command):
     release = [pod("web", cpu="9"), custom("example.com", "Fleet")]
@@ -193,7 +194,7 @@ def test_replicas_max_with_an_operator_autoscaler_is_a_caveat(ask, name):
     assert any("own autoscaler" in c["message"] for c in report["cluster"]["caveats"] if c["mayChangeAnswer"])
 
 
-@pytest.mark.slow(keep=10)
+@pytest.mark.slow("alertmanager", "clone set", "job set exclusive", "spark conf")
 @pytest.mark.parametrize("name", SIZES)
 def test_wrong_field_types_in_custom_resources_are_input_errors(name):
     rejected = 0

@@ -73,7 +73,7 @@ ASK = ("explain", "new.json")
 EVENT = ("explain", "pod/waiting")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "new", "command", "code"),
     [

@@ -25,7 +25,7 @@ class Names:
         return tokens.sub(lambda match: self.originals[match[0]], text)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "words"),
     [

@@ -3,6 +3,7 @@
 import gzip
 import io
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -32,6 +33,7 @@ def damaged(draw: st.DrawFn) -> bytes:
     return bytes(text)
 
 
+@pytest.mark.slow
 @examples(300)
 @given(damaged() | st.binary(max_size=50))
 def test_corrupt_input_loads_or_fails_with_source_location(content):

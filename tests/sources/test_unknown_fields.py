@@ -144,6 +144,7 @@ MANIFESTS = sorted(
 )
 
 
+@pytest.mark.slow
 def test_fixture_manifests_have_no_unknown_fields():
     loaded = [load([str(path)], check_fields=True) for path in MANIFESTS]
     assert sum(len(result.objects) for result in loaded) > 100

@@ -130,7 +130,7 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
         placed[decision.selected_node] += 1
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(100))
 def test_capacity_matches_scheduling_pods_one_by_one(seed):
     choose = random.Random(seed)
@@ -144,7 +144,7 @@ def test_capacity_matches_scheduling_pods_one_by_one(seed):
     assert result.fill_result.blocking_supply == 0
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60))
 def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
     """Some nodes fit hundreds of pods. Once the others are full, few pods are scheduled individually."""
@@ -393,6 +393,7 @@ def test_capacity_of_a_daemon_set_is_a_usage_error():
         capacity([node("n1")], replica_source(workload("DaemonSet", "agent")))
 
 
+@pytest.mark.slow
 def test_stateful_set_capacity_is_limited_by_available_pvs():
     zone = {"key": ZONE, "operator": "In", "values": ["a"]}
     volumes = [
@@ -450,6 +451,7 @@ def test_capacity_counts_150_replicas_that_each_need_a_pvc():
     assert result.fill_result.sets == 150
 
 
+@pytest.mark.slow
 def test_nodes_needed_for_a_target_account_for_daemon_set_pods():
     cluster = [
         node("n1", cpu="4"),
@@ -493,6 +495,7 @@ def test_nodes_needed_is_none_if_the_pod_exceeds_the_node_type():
     assert result.result_at_max is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("names", [("n1",), ("n1", "n2")], ids=["one node", "several"])
 def test_huge_nodes_reach_the_limit_quickly(names):
     """If one node fits everything, there is no choice to make, so pods need not be scheduled one by one."""

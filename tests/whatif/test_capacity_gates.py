@@ -41,6 +41,7 @@ def screen(case):
     return cli.run(*case.arguments, "--no-fixes").stdout
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("growth", "objects", "verdict"),
     [
@@ -87,6 +88,7 @@ def test_other_requests_grow_up_to_the_limit_only_with_autoscale(autoscaler, spa
     assert gate({"growth": "30%"}, cluster, options=option).report()["verdict"] == ("yes" if fits else "unknown")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "has_spare_node"), [(1000, True), (3000, False)])
 def test_pinned_pod_does_not_hide_the_spare_node(cpu, has_spare_node):
     cluster = [*pool("ab"), *PINNED, *singles(cpu)]
@@ -108,6 +110,7 @@ def test_except_pinned_needs_a_failure_to_test():
     assert "survives.nodes" in cli.run(*case.arguments, exit_codes=(2,)).stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "is_set_aside"), [(9000, True), (3500, False)])
 def test_pending_workload_ends_growth_only_if_nodes_would_help(cpu, is_set_aside):
     cluster = [*pool("ab"), *app("web", "a", "b", cpu=1000), *app("stuck", "", "", cpu=cpu)]
@@ -189,6 +192,7 @@ def test_screen_has_every_pool():
     assert len(rows) == len(cluster)
 
 
+@pytest.mark.slow
 def test_node_role_stands_for_a_pool_without_a_label():
     worker = {"pool": None, "node-role.kubernetes.io/worker": ""}
     cluster = [*(labeled(node, worker) for node in pool("ab")), *TINY]
@@ -205,6 +209,7 @@ def test_simulated_growth_states_its_share():
     assert [note["code"] for note in report["findings"] if "25%" in note["message"]] == ["grown-share"]
 
 
+@pytest.mark.slow
 def test_pods_that_nothing_replaces_are_counted():
     bare = patched(app("shell", "a")[-1], metadata={"ownerReferences": None})
     report = Case("capacity --orders 1", [*pool("ab"), *TINY, bare]).report()
@@ -224,6 +229,7 @@ def test_full_pool_is_sent_to_its_autoscaler_only_below_its_limit(autoscaler, sp
     assert ("--autoscale" in step) == bool(spare)
 
 
+@pytest.mark.slow
 def test_fix_for_one_of_two_failed_scenarios_does_not_pass_the_gate():
     cluster = [*pool("ab"), *pool("cd", "other"), *singles(3000, **IN_MAIN)]
     cluster += app("web", "c", "d", cpu=3000, pod={"nodeSelector": {"pool": "other"}})
@@ -246,6 +252,7 @@ def test_node_that_lacks_cpu_and_a_device_is_short_of_the_device():
     assert "nvidia.com/gpu" in report["blocked"][0]["cause"]["text"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS)
 def test_plan_stays_within_the_limits_if_another_pool_has_room(autoscaler):
     nodes = [*pool("a"), *pool("b", "other")]
@@ -254,6 +261,7 @@ def test_plan_stays_within_the_limits_if_another_pool_has_room(autoscaler):
     assert [row["count"] for row in Case("plan --grow 100%", cluster).report()["nodes"]] == [1, 1]
 
 
+@pytest.mark.slow
 def test_workload_that_spans_pools_has_one_row_of_changes():
     nodes = [*pool("a"), *pool("b", "other")]
     old = [*nodes, *app("web", *"abb")]

@@ -85,7 +85,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -99,7 +99,7 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert {caveat.code for caveat in twin.cluster.caveats if caveat.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
@@ -107,6 +107,7 @@ def test_first_fix_passes_the_whole_check(tmp_path, name):
     assert (report.fixes[0].proof, [workload.name for workload in report.fixes[0].helps]) == ("passes", ["web"])
 
 
+@pytest.mark.slow
 def test_cordon_is_lifted_before_nodes_are_added(tmp_path):
     cordon = {"unschedulable": True}
     database = running(m.stateful_set("db", 1, m.pod_spec(500), zonal=True), "a1")
@@ -114,6 +115,7 @@ def test_cordon_is_lifted_before_nodes_are_added(tmp_path):
     assert [change.kind for change in report.groups[0].remedies[0].changes] == ["uncordon"]
 
 
+@pytest.mark.slow
 def test_designs_are_expected(tmp_path):
     report = checked(
         tmp_path,
@@ -142,6 +144,7 @@ def test_job_that_is_not_retried_is_expected(tmp_path):
     assert (risks(report), report.risks[0].cause.code) == (set(), "job-fails")
 
 
+@pytest.mark.slow
 def test_single_replica_that_finds_no_node_is_not_expected(tmp_path):
     report = checked(
         tmp_path,
@@ -160,6 +163,7 @@ def test_only_the_pod_whose_node_is_closed_is_a_target(tmp_path):
     assert (risk.event, risk.effect, risk.targets, risk.running) == ("pod-deletion", "degraded", ["db-0"], 1)
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 def test_victim_that_depends_on_the_order_still_fails_the_check(tmp_path):
     rivals = [obj for name in "pqr" for obj in app(name, "a1", cpu=1300, strategy=NO_SURGE)]
@@ -284,6 +288,7 @@ def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
     assert causes == {("web", True), ("api", False)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("other_pool", "is_verified"), [("main", False), ("other", True)])
 def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(in_tmp_path, other_pool, is_verified):
     pool_key = "cloud.google.com/gke-nodepool"
@@ -299,6 +304,7 @@ def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(in_tmp
     assert ("passes" in proofs) == is_verified
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("group", "effect", "is_shown"), [(0, "down", False), (1, "down", True), (0, "stuck", True)])
 def test_summary_omits_a_possible_risk_only_beside_a_likely_one_of_its_cause(tmp_path, group, effect, is_shown):
     report = checked(tmp_path, *nodes(), *app("web", "a1", pod={"nodeSelector": {"tier": "gone"}}))

@@ -50,6 +50,7 @@ def test_owner_changes_no_risk_and_every_name_is_an_argument(build):
         assert all(Case(f"{command} {name}", cluster).report()["verdict"] for command in ("explain", "capacity"))
 
 
+@pytest.mark.slow
 def test_baseline_under_the_owners_name_and_annotation_still_match():
     cart = owned(workloads(m.deployment)[1])
     baseline = Case("check", [*nodes(), *cart]).report()
@@ -84,6 +85,7 @@ def test_next_run_of_a_workload_without_pods_is_tried(idle, pod, risks):
     assert [entry["tried"] for entry in report["workloads"]] == [True, True]
 
 
+@pytest.mark.slow
 def test_workload_of_another_scheduler_is_not_counted_as_coming_back():
     cluster = [*nodes(), *app("web", "a1", "b1"), *app("batch", "a1", "b1", pod={"schedulerName": "volcano"})]
     tried = {entry["workload"]["name"]: entry["tried"] for entry in Case("check", cluster).report()["workloads"]}
@@ -173,6 +175,7 @@ def test_replica_that_has_left_a_control_plane_node_waits_for_it(selector, is_po
     assert (report["possible"], weight(report, "replica-waits-for-node")) == (is_possible, ["note"] * is_possible)
 
 
+@pytest.mark.slow
 def test_platform_restores_its_guard_pods_between_the_steps_of_an_upgrade():
     guards = [
         labeled(m.pod(f"guard-{name}", m.pod_spec(10, nodeName=name), "openshift-etcd"), {"app": "guard"})
@@ -196,6 +199,7 @@ def test_replica_may_wait_for_an_upgrade_in_place_while_another_runs(hosts, is_p
     assert Case("drain '*' --replace --platform openshift", database(*hosts)).report()["possible"] == is_possible
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("platform", "weights"), [("eks", ["unknown"]), ("gke", [])])
 def test_upgrade_is_uncertain_if_the_pool_chooses_the_zone_of_a_volume(platform, weights):
     report = Case(f"drain general --replace --platform {platform}", database("a1")).report()
@@ -203,6 +207,7 @@ def test_upgrade_is_uncertain_if_the_pool_chooses_the_zone_of_a_volume(platform,
     assert weight(report, "upgrade-zones-assumed") == weights
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("flags", "verdict"), [("", "yes"), ("--orders 1", "unknown")])
 def test_plain_upgrade_is_a_firm_yes(flags, verdict):
     cluster = [*nodes(), *app("web", "a1", "b1"), m.pdb("web", maxUnavailable=1)]
@@ -245,6 +250,7 @@ def test_number_of_processes_changes_no_result():
     assert len({json.dumps(case.run("--jobs", jobs).report) for jobs in "13"}) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_stuck_workload_of_an_operator_is_listed_once_and_gets_no_command(build):
     cart = owned(running(build("cart", 1, m.pod_spec(100, nodeSelector={"pool": "generl"})), ""))
@@ -266,6 +272,7 @@ def test_workload_of_an_operator_without_pods_leaves_the_result_unknown(replicas
     assert weight(Case("check", objects).report(), "workload-pods-missing") == weights
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("members", "is_open"), [(["a1"], False), (["a1", "a2", "b1"], True)])
 def test_pin_to_one_of_several_control_plane_nodes_is_a_risk(members, is_open):
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
@@ -274,6 +281,7 @@ def test_pin_to_one_of_several_control_plane_nodes_is_a_risk(members, is_open):
     assert (("web", "node-loss", "down") in open_risks(report)) == is_open
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ready", "weights"), [("True", []), ("False", ["blocker"])])
 def test_unready_member_does_not_count_for_the_quorum(ready, weights):
     *others, member = control_plane("a1", "a2", "b1")
@@ -283,6 +291,7 @@ def test_unready_member_does_not_count_for_the_quorum(ready, weights):
     assert weight(report, "control-plane-lost") == weights
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_assumed_pods_do_not_count_twice_in_a_reported_pdb(replicas):
     status = {"expectedPods": replicas, "currentHealthy": replicas, "desiredHealthy": 1}

@@ -25,7 +25,7 @@ def plan(*objects, flags="--keep a --keep b"):
     return Case(f"plan --shrink {flags}", [*NODES, *objects]).report()
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "is_needed"),
     [
@@ -149,6 +149,7 @@ def test_replacement_of_nodes_reports_what_no_evicted_pod_shows(objects, argumen
     assert [finding["code"] for finding in report["findings"] if finding["weight"] != "note"] == codes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("like", ["a", "b"])
 def test_catalogue_can_copy_a_removed_node(like):
     shapes = [{"name": "same", "like": like, "pricePerHour": 1}]

@@ -72,10 +72,9 @@ def _ends(cluster, release, plan_parts, options, *, counts, changes=()):
     }, len(result.tasks)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("sampling", Sampling)
-@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_counting_surplus_pods_gives_the_same_result_as_creating_them(monkeypatch, effects, sampling, seed):
     monkeypatch.setattr(limits, "MIN_GENERATED_PODS", 1)
@@ -88,7 +87,7 @@ def test_counting_surplus_pods_gives_the_same_result_as_creating_them(monkeypatc
     assert fewer < all_made - REPLICAS / 2
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("seed", range(4))
 def test_counting_scaled_up_pods_gives_the_same_result_as_creating_them(monkeypatch, effects, seed):
@@ -113,7 +112,6 @@ def test_counting_scaled_up_pods_gives_the_same_result_as_creating_them(monkeypa
 
 
 @pytest.mark.slow
-@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tmp_path, seed):
     """The second side may differ in nodes, replicas, other workloads, or scheduler settings."""
@@ -143,7 +141,7 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
     assert reports[0] == reports[1]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "parts",
     [

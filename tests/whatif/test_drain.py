@@ -72,7 +72,7 @@ def expected_waves(zone: str) -> dict[str, int]:
     return result
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("zone", ["a", "b", "c"])
 def test_zone_drain_waves_follow_the_pdbs(zone):
     result = drain(
@@ -88,6 +88,7 @@ def test_zone_drain_waves_follow_the_pdbs(zone):
     assert all(d.task is not None and d.task.node[0] != zone for d in result.pods if d.wave)
 
 
+@pytest.mark.slow
 def test_no_wave_evicts_more_pods_than_the_pdb_allows():
     result = drain(
         Session(load([str(FIXTURE)]).objects, CONFIGURATION),
@@ -434,6 +435,7 @@ def test_pdb_deadlock_lists_pending_but_not_uncreated_replicas():
     assert [t.pod.name for t in result.tasks if t.waits_for] == ["db-4"]
 
 
+@pytest.mark.slow
 def test_wave_does_not_ask_again_for_pods_whose_pdb_is_unchanged():
     cluster = [node("a", cpu="100", pods="500"), node("b", cpu="100"), pdb("web", maxUnavailable=1)]
     cluster += [web(f"web-{i}", "a") for i in range(40)]

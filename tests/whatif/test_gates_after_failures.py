@@ -37,7 +37,7 @@ def files(expectations, **fields):
     return {"g": gate, "w": gate | VERSION | {"kind": "Sweep", "axes": [{"seeds": [1]}]}, "k": catalogue("b")}
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate g.json", "sweep w.json", "plan --catalogue k.json", "plan --shrink"])
 @pytest.mark.parametrize(
     ("objects", "mode", "expected"),
@@ -57,6 +57,7 @@ def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, obj
     )
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("check", ["drainable", "upgradable"])
 @pytest.mark.parametrize(("drained", "absent"), [("a", True), ("b", False)])
 def test_drain_checks_report_caveats_only_for_evicted_pods(ask, check, drained, absent):
@@ -74,6 +75,7 @@ def test_zone_survival_warns_about_nodes_without_a_zone(ask, unit, expected):
     assert codes(report) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("running", "mode", "lost"),
     [
@@ -91,6 +93,7 @@ def test_pods_not_replaced_after_a_node_failure_are_reported(ask, running, mode,
     assert exit_code == (lost and mode == "unreachable")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("tolerations", [[], FOREVER])
 def test_pods_on_a_failed_node_do_not_count_as_placed(ask, mode, tolerations):
@@ -113,6 +116,7 @@ def test_pod_on_an_unreachable_node_is_not_healthy_for_its_pdb(ask):
     assert ask("drain b -c c.json --remove-node a --fail-mode unreachable")[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("check", [{"maxNewNodes": 0}, {"nodesNeeded": {"shape": "like=a", "atMost": 0}}])
 def test_node_count_checks_fail_if_pods_exceed_the_quota(ask, check):
     release = workload("Deployment", "web", 3)
@@ -130,6 +134,7 @@ def test_nodes_needed_follows_a_rollout_that_advances_one_pod_at_a_time(ask, at_
     assert ask("gate g.json -c c.json -f m.json", c=cluster, m=new, g=gate)[0] == code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "expected"), [("1", set()), ("6", {"kind-absent"})])
 @pytest.mark.parametrize(
     "check",

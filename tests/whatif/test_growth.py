@@ -23,6 +23,7 @@ def small(name, count, **pod):
     return app(name, *"a" * count, cpu=10, pod=pod)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("argument", "objects", "added", "verdict"),
     [
@@ -56,6 +57,7 @@ def test_growth_starts_from_the_count_that_an_autoscaler_restores():
     assert Case("simulate --grow 150%", [*NODES, *WEB, hpa(1, 20)], release).report()["verdict"] == "no"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "argument", ["30", "-5%", "1001%", "nan%", "deploy/none=5%", "app=none=5%", "ns/none=5%", "a/=5%"]
 )
@@ -130,12 +132,14 @@ def test_each_pool_has_its_own_figures():
     assert [pool["largestPod"]["requests"]["cpu"] for pool in (data, main)] == [7000, 2000]
 
 
+@pytest.mark.slow
 def test_a_limit_of_one_workload_does_not_hide_the_free_capacity():
     (pool,) = Case("capacity", [*NODES, *WEB, hpa(1, 4), *app("api", "a", "b", cpu=1000)]).report()["pools"]
 
     assert (pool["growth"]["percent"], pool["growthUntilFull"]) == (0, 100)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("node", "verdict"), [("a", "no"), ("b", "yes")])
 def test_changes_that_strand_a_pod_leave_no_growth(node, verdict):
     cluster = [*NODES, *small("web", 2), *small("pinned", 1, nodeSelector={m.HOSTNAME: "a"})]
@@ -160,6 +164,7 @@ def test_fix_of_a_gate_makes_the_growth_fit():
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
 
 
+@pytest.mark.slow
 def test_since_names_the_workloads_behind_a_change():
     earlier = [NODES[0], labeled(m.node("c"), {"pool": "old"}), *app("web", "a", cpu=1000), *small("api", 2)]
 
@@ -219,7 +224,7 @@ def test_commands_agree_on_growth(sample_size):
     assert len(percentages) > 1
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(("maximum", "cpu"), [(20, 10), (20, 380), (20, 410), (12, 10), (23, 340)])
 def test_starting_below_the_maximum_of_an_hpa_changes_no_figure(maximum, cpu, monkeypatch):
     case = Case("capacity", [*NODES, *app("web", *"ab" * 4, "a", cpu=cpu), *small("api", 30), hpa(1, maximum)])

@@ -37,6 +37,7 @@ AGENT = workload("DaemonSet", "agent", cpu="1")
 """Uses half of every node."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("at_most", "manifests", "passed"),
     [
@@ -95,6 +96,7 @@ def catalogue(tmp_path, *shapes: Data) -> str:
 SMALL = {"name": "small", "like": "n1", "pricePerHour": 0.5, "zones": ["a", "b"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("at_most", "passed"), [(1.5, True), (1.49, False)])
 def test_cost_check_passes_only_within_the_hourly_limit(tmp_path, at_most, passed):
     check = check_cost(CostExpectation(catalogue(tmp_path, SMALL), at_most), basis(WEB))
@@ -103,6 +105,7 @@ def test_cost_check_passes_only_within_the_hourly_limit(tmp_path, at_most, passe
     assert check.passed is passed
 
 
+@pytest.mark.slow
 def test_cost_failure_lists_the_needed_nodes_and_lower_bound(tmp_path):
     (text,) = messages(check_cost(CostExpectation(catalogue(tmp_path, SMALL), 1), basis(WEB)))
 

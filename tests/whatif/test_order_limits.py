@@ -106,6 +106,7 @@ def test_other_orders_vary_ties_in_small_clusters_and_skip_what_only_reports_nee
     assert not any((options.every_failure, options.score_single, spec.record_events, spec.measures_slack))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "cluster", "node_count", "passes", "expected"),
     [

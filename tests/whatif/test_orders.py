@@ -38,10 +38,12 @@ def test_order_of_the_manifests_does_not_change_the_finding(ask):
     assert (report["verdict"], unknown_codes(report)) == ("no", {"order-dependent"})
 
 
+@pytest.mark.slow
 def test_release_that_fits_in_every_order_passes(ask):
     assert ask(f"simulate -c c.json -f m.json {STRICT}", c=ROOMY, m=[SMALL, LARGE])[0] == 0
 
 
+@pytest.mark.slow
 def test_release_that_fits_in_no_order_is_a_plain_no(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN[:1], m=[LARGE, SMALL])
     assert (report["verdict"], unknown_codes(report)) == ("no", set())
@@ -55,13 +57,14 @@ def test_orders_sets_the_count_and_results_are_deterministic(ask):
     assert " of 25 simulated runs" in finding(reports[0], "order-dependent")["message"]
 
 
+@pytest.mark.slow
 def test_priority_does_not_protect_a_pod_that_cannot_preempt(ask):
     urgent = m.deployment("large", 1, m.pod_spec(3500, priorityClassName="urgent"))
     cluster = [*UNEVEN, m.priority_class("urgent", 1000, preemptionPolicy="Never")]
     assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=[urgent, SMALL])[1]) == {"order-dependent"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "expectations"),
     [
@@ -122,6 +125,7 @@ def test_immediate_volume_is_tried_in_every_zone(ask, zones):
     assert "WaitForFirstConsumer" in finding(report, "order-dependent")["nextStep"]
 
 
+@pytest.mark.slow
 def test_volume_that_cannot_end_up_in_the_wrong_zone_passes(ask):
     regional = m.zonal_volume(
         m.manifest("v1", "PersistentVolumeClaim", "x", m.NAMESPACE, spec=m.CLAIM_SPEC)
@@ -186,6 +190,7 @@ def test_unchosen_fail_mode_is_unknown_only_if_the_modes_disagree(ask, command, 
     assert unknown_codes(ask(f"{command} -c c.json", c=spread_over_zones(nodeTaintsPolicy="Honor"))[1]) == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("zones", "expected"), [("abc", {"fail-mode-assumed"}), ("aabbcc", set())])
 def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, zones, expected):
     extra_nodes = [m.node(f"extra-{zone}", zone) for zone in "abc" if zones.count(zone) > 1]
@@ -193,7 +198,7 @@ def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, z
     assert unknown_codes(ask("gate s.json -c c.json", **files)[1]) == expected
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain old", "gate s.json"])
 @pytest.mark.parametrize(
     ("toleration", "may_return"),

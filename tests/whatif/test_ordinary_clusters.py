@@ -54,6 +54,7 @@ def test_usable_room(workloads, amount, percent):
     assert (room["resource"], room["amount"], room["percent"]) == ("cpu", amount, percent)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cpu", [300, 700, 1100])
 def test_room_for_one_size_is_what_the_scheduler_places(cpu):
     web = app("web", *"aab", cpu=cpu)
@@ -79,6 +80,7 @@ def test_node_loss_is_tried_although_nothing_grows(workloads, survives, lacks_ca
     assert (pool["nodeLoss"]["survives"], pool["nodeLoss"]["lacksCapacity"]) == (survives, lacks_capacity)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workloads", "percent"),
     [
@@ -119,6 +121,7 @@ def test_pods_without_requests_are_counted():
     assert only_pool(*running(m.deployment("tool", 1, bare), "a"), *singles(a=[100]))["podsWithoutRequests"] == 1
 
 
+@pytest.mark.slow
 def test_pool_that_cannot_lose_a_node_leads_although_another_is_fuller():
     pools = {"big": "abcd", "small": "ef"}
     cluster = [labeled(m.node(name), {"pool": pool}) for pool, names in pools.items() for name in names]
@@ -160,6 +163,7 @@ def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict)
     assert report["verdict"] == verdict
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 def test_karpenter_launches_no_node_into_a_lost_zone_in_any_order():
     cluster = nodes()
@@ -174,6 +178,7 @@ def test_without_preemption_placeholders_keep_their_nodes():
     assert [entry["workload"]["name"] for entry in report["blocked"]] == ["web"]
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 @pytest.mark.parametrize(("new_host", "is_lost"), [("a", False), ("b", True)])
 def test_margin_is_not_lost_if_timing_decides_before_and_after(new_host, is_lost):
@@ -196,6 +201,7 @@ def two_pools(web_cpu):
     return [*cluster, *singles(a=[3800], b=[3800]), *web]
 
 
+@pytest.mark.slow
 def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
     case = Case("capacity --orders 1 --no-fixes", two_pools(2500))
 
@@ -203,6 +209,7 @@ def test_headline_names_the_pool_of_the_workload_that_cannot_grow():
     assert "Pool apps" in cli.run(*case.arguments, "-q").stdout
 
 
+@pytest.mark.slow
 def test_since_leads_with_the_pool_that_has_changed():
     write_list("earlier.json", two_pools(400))
     case = Case("capacity --orders 1 --since earlier.json", two_pools(1000))
@@ -211,6 +218,7 @@ def test_since_leads_with_the_pool_that_has_changed():
     assert "Pool apps went from 10% to 25%" in cli.run(*case.arguments, "-q").stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["", "--autoscale"])
 def test_imagined_growth_piles_up_no_pods(options):
     spec = {"containers": [{"name": "app", "image": "example.com/app:1"}]}

@@ -59,7 +59,7 @@ def follow(session: Session, decision: Decision) -> None:
         assert place_pod(decision) is None
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("options", [SchedulingOptions(), SchedulingOptions(every_failure=True)])
 def test_unpickled_session_makes_the_same_decisions(seed, options):
@@ -78,6 +78,7 @@ def test_unpickled_session_makes_the_same_decisions(seed, options):
     assert len(here.cluster.pods.classes) == len(there.cluster.pods.classes)
 
 
+@pytest.mark.slow
 def test_unpickled_session_reuses_its_pod_classes():
     rng = random.Random(1)
     configuration = load_configuration(None, DEFAULT, feature_gates(DEFAULT, {}), IN_TREE)
@@ -151,7 +152,7 @@ def answers(cluster: Cluster, candidate: str) -> list[object]:
     return list(explain(cluster, candidate))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("folder", "objects", "candidate"), CASES)
 def test_unpickled_cluster_gives_the_same_explain_report(folder, objects, candidate):
     here = Cluster.load(str(FIXTURES / folder / objects))

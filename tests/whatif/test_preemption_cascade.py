@@ -35,6 +35,7 @@ def drawn(victims):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("victim", "told"),
     [

@@ -27,6 +27,7 @@ def studied(*objects, vip=None):
     return analyze_preemption(loaded, decision), loaded.cluster
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("budgets", "told"),
     [

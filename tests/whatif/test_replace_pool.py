@@ -140,9 +140,8 @@ VERDICTS = {
 OTHER_COMMANDS = ("gate scenario.json", "check --fail-mode gone", "plan")
 
 
-@pytest.mark.parametrize(
-    "command", ["simulate --orders 2", *(pytest.param(name, marks=pytest.mark.slow) for name in OTHER_COMMANDS)]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["simulate --orders 2", *OTHER_COMMANDS])
 @pytest.mark.parametrize("name", VERDICTS)
 def test_every_command_gives_the_same_verdict(name, command):
     verdict, target, objects, fields = VERDICTS[name]
@@ -151,7 +150,7 @@ def test_every_command_gives_the_same_verdict(name, command):
     assert "all-replicas-lost" not in {finding["code"] for finding in report["findings"]}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "codes"), [(800, set()), (900, {"allocatable-estimated"})])
 def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
     gate = scenario({"survives": {"nodes": 1}})
@@ -165,7 +164,7 @@ def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
     assert open_codes(case.report()) == codes
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("target", "verdict"), [("small:4", "no"), ("small:6", "yes")])
 def test_drainable_covers_the_new_nodes(target, verdict):
     case = move(target, WEB, "gate scenario.json --orders 1", scenario=scenario({"drainable": "*"}))
@@ -203,6 +202,7 @@ def test_plan_compares_types_and_saves_the_cheapest():
     assert counts(planned("", objects, "--changes fix.yaml")) == [("small", 5)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "count"), [("", 2), ("--survive zones=1", 4), ("--headroom cpu=30%", 4), ("--replicas max", 5)]
 )
@@ -218,7 +218,7 @@ def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     assert (report["verdict"], counts(report)) == ("yes", [("nominal", 4)])
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "limit", "verdict"), [("--max-cost 0.4", 4, "yes"), ("--max-cost 0.3", 4, "no"), ("", 3, "no")]
 )
@@ -227,18 +227,21 @@ def test_plan_keeps_to_limits(options, limit, verdict):
     assert (report["verdict"], bool(report["fixes"])) == (verdict, verdict == "yes")
 
 
+@pytest.mark.slow
 def test_plan_keeps_the_nodes_that_cannot_be_drained():
     objects = [*app("web", "a1", "a2", "b1"), m.pdb("web", maxUnavailable=0)]
     report = planned("", objects, shapes=SHAPES[:2])
     assert (report["verdict"], counts(report)) == ("yes", [("medium", 3), ("small", False)])
 
 
+@pytest.mark.slow
 def test_fix_for_too_few_nodes_is_a_larger_count():
     report = move("small:2", WEB, "simulate --orders 1 --save-fix fix.yaml").run().report
     assert [change["entry"] for change in report["fixes"][0]["changes"]] == [{"replace-pool": "general=small:4"}]
     assert move("small:2", WEB, "simulate --orders 1 --changes fix.yaml").report()["verdict"] == "yes"
 
 
+@pytest.mark.slow
 def test_shrinking_starts_from_the_new_pool():
     report = planned("large:3", WEB, "--shrink")
     assert (report["total"], report["cost"], len(report["nodes"])) == (3, 1.05, 2)
@@ -254,6 +257,7 @@ def ec2_type(name, cpu, gib, interfaces, addresses):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old_limit", "verdict"), [(58, "no"), (110, "yes")])
 def test_pod_limit_of_an_ec2_type_applies_unless_the_old_nodes_exceed_theirs(old_limit, verdict):
     types = {"InstanceTypes": [ec2_type("medium", 4, 16, 4, 15), ec2_type("few", 8, 32, 2, 2)]}

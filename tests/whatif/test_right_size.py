@@ -36,13 +36,14 @@ def remarks(report):
     return [(finding["code"].removeprefix("right-size-"), finding["weight"]) for finding in findings]
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "gate -f other.json", "check", "plan", SHRINK])
 @pytest.mark.parametrize(("cpu", "verdict"), [(0.5, "yes"), (9, "no")])
 def test_commands_agree(command, cpu, verdict):
     assert case(command, [*WEB, vpa("web", cpu)], other=[job()]).report()["verdict"] == verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "verdict"), [(0.5, "yes"), (9, "no")])
 def test_files_and_python_agree(cpu, verdict):
     krr = {"scans": [scan("web", cpu)]}
@@ -55,6 +56,7 @@ def test_files_and_python_agree(cpu, verdict):
     assert simulate(Cluster.load("cluster.json"), SimulationQuestion(changes=[change])).verdict == verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--redact", "names"]])
 def test_snapshot_keeps_the_recommendation_in_mode_off(options):
     source = write(Path("dump.json"), *nodes(), *WEB, vpa("web", "300m"))
@@ -65,6 +67,7 @@ def test_snapshot_keeps_the_recommendation_in_mode_off(options):
     )
 
 
+@pytest.mark.slow
 def test_vpa_policy_and_limit_ratio_apply():
     policy = {
         "containerPolicies": [{"containerName": "*", "minAllowed": {"cpu": "200m"}, "controlledResources": ["cpu"]}]
@@ -104,6 +107,7 @@ OPERATED = app("db", "a1")
 OPERATED[0] = patched(OPERATED[0], metadata={"ownerReferences": [OWNER]})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("entry", "expected"),
     [
@@ -123,6 +127,7 @@ def test_skipped_entries_are_listed(entry, expected):
     assert (remarks(report), requested_cpu(report)) == ([expected], 2500)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("entry", "expected"),
     [
@@ -136,7 +141,7 @@ def test_stale_or_foreign_report_is_no_firm_pass(entry, expected):
     assert remarks(case("simulate", WEB, entry).report()) == expected
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("clusters", "cpu"), [(["dev", "prod"], 4000), (["prod", "dev"], 2000), (["dev"], 8400)])
 def test_context_of_the_snapshot_selects_the_cluster(clusters, cpu):
     scans = (scan("web", 0.5 * step, cluster=name, pods=[{"name": "old"}]) for step, name in enumerate(clusters, 1))
@@ -157,6 +162,7 @@ def test_unusable_source_is_an_error(source, problem):
     assert problem in cli.run("simulate", "-c", cluster, "--right-size", source, exit_codes=(2,)).stderr
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(("reason", "command"), [("Unavailable", "snapshot take"), ("Forbidden", "snapshot rbac")])
 @pytest.mark.parametrize("question", ["simulate", "check", "plan --shrink"])
 def test_unread_vpas_are_not_said_to_be_absent(question, reason, command):
@@ -171,6 +177,7 @@ def test_unread_vpas_are_not_said_to_be_absent(question, reason, command):
     assert command in message
 
 
+@pytest.mark.slow
 def test_shrink_compares_three_sizes_and_saves_the_patches(golden):
     objects = [m.node("c1"), *WEB, *app("api", "a1", "b1"), vpa("web", "1"), vpa("api", "300m"), vpa("gone", "1")]
     question = case(f"{SHRINK} --catalogue types.json", objects, types=catalogue("a1", pricePerHour=0.5))
@@ -196,7 +203,7 @@ def test_higher_memory_can_take_the_saving():
     assert (both["nodes"], both["limitingResource"]) == (4, "memory")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("cpu", [2100, 1000], ids=["this rollout", "the next rollout"])
 def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     web = app("web", "a1", cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
@@ -207,7 +214,7 @@ def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     assert "2050m" not in json.dumps([fix["changes"] for fix in report["fixes"]])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "removed"), [(2.5, 3), (9, 0)])
 def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     jobs = [patched(cron_job(3000), metadata={"name": name}) for name in ("daily", "weekly")]
@@ -216,7 +223,7 @@ def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     assert len(case(SHRINK, [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("resized", "findings"), [("db", ["right-size-placement"]), ("web", [])])
 def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findings):
     objects = [*app("web", "a2"), *app("db", "a1"), m.pdb("db", maxUnavailable=0), vpa(resized, "300m")]
@@ -224,6 +231,7 @@ def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findin
     assert open_findings(case(SHRINK, objects).report()) == findings
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "findings"), [(1, ["hpa-load-unknown"]), (2.2, []), ("?", [])])
 def test_hpa_that_only_krr_lists_makes_a_cut_unknown(cpu, findings):
     fields = {"hpa": {"target_cpu_utilization_percentage": 60.0}, "allocations": {"requests": {"cpu": 2.1}}}
@@ -231,6 +239,7 @@ def test_hpa_that_only_krr_lists_makes_a_cut_unknown(cpu, findings):
     assert open_findings(case("simulate", WEB, scan("web", cpu, 2**28, **fields)).report()) == findings
 
 
+@pytest.mark.slow
 def test_requests_that_keep_every_spare_node_are_not_offered():
     report = case(SHRINK, [*app("web", *EVERYWHERE), vpa("web", "2100m")]).run().report
     sizes = [report["rightSizing"][name]["nodes"] for name in ("shrinkAlone", "both")]
@@ -238,6 +247,7 @@ def test_requests_that_keep_every_spare_node_are_not_offered():
     assert (sizes, report["fixes"]) == ([1, 4], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "blocked"), [("5", ["other"]), ("600m", [])])
 def test_count_fails_if_the_rollout_of_another_workload_is_stuck(cpu, blocked):
     objects = [*app("web", "a1"), *app("other", "b1"), vpa("other", cpu)]

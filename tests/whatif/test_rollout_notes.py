@@ -26,7 +26,7 @@ def _deployment(cpu, **strategy):
     }
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cpu", "strategy", "told"),
     [

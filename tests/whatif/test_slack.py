@@ -50,6 +50,7 @@ def test_slack_is_sampled_in_every_zone(node_count):
     assert slack_of(first.simulator) >= ENOUGH_SLACK
 
 
+@pytest.mark.slow
 def test_simulation_that_never_reads_its_order_is_the_same_in_every_order(sample_size):
     options = SchedulingOptions(tie_break=TieBreak.FIRST)
     unread_count = 0
@@ -69,6 +70,7 @@ def test_simulation_that_never_reads_its_order_is_the_same_in_every_order(sample
     assert unread_count
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "tie_break", "is_repeated"),
     [("Pod", TieBreak.FIRST, False), ("Pod", TieBreak.UPSTREAM, True), ("Deployment", TieBreak.FIRST, True)],

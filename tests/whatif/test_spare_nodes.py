@@ -161,6 +161,7 @@ FATAL = {
 }  # fmt: skip
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", FATAL)
 def test_fatal_failure_is_left_to_the_simulation(case):
     simulator = settled(nodes(30), FATAL[case])
@@ -183,6 +184,7 @@ UNDRAINABLE = {
 }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", UNDRAINABLE)
 def test_blocked_drain_is_left_to_the_simulation(case):
     simulator = settled(nodes(30), UNDRAINABLE[case], gates={"PodTopologyLabelsAdmission": True})
@@ -210,6 +212,7 @@ def test_easy_failures_are_not_simulated():
         assert not list(FailureTolerance(nodes=1).fatal_failures(simulator))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node_count", [2, 12])
 def test_pods_of_a_deleted_node_are_left_to_the_simulation(node_count, in_tmp_path, monkeypatch):
     cluster = [m.node(f"n{i}") for i in range(node_count)]

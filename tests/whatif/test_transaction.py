@@ -155,7 +155,7 @@ def test_pod_with_node_name_bypasses_the_scheduler() -> None:
         assert trial.place(pod("lost", "n9")).message == "NodeNotFound: node n9 is not in the cluster"
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_placements_and_victims_match_a_simulation(seed: int) -> None:
     """Sequential placement with preemption selects the same nodes and the same victims."""

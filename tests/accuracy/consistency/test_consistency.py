@@ -24,6 +24,7 @@ def tallies(request, without_fixes):
     return campaign.tallies
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pairing", PAIRINGS)
 def test_equivalent_commands_agree_on_generated_clusters(tallies, pairing):
     assert not tallies[pairing].disagreements, "\n\n".join(tallies[pairing].disagreements)
@@ -55,6 +56,7 @@ def test_sample_seeds_cover_every_cluster_feature():
     }
 
 
+@pytest.mark.slow
 def test_printed_commands_reproduce_a_disagreement(tmp_path, monkeypatch):
     def different_questions(case):
         drain_all = case.run("drain", "*", "-c", "cluster.json")

@@ -39,7 +39,7 @@ def records_by_kind():
     return {record["kind"]: record for record in records.read()}
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_cause_and_first_fix_have_the_faulty_setting(in_tmp_path, kind):
     record = records_by_kind()[kind]
@@ -52,7 +52,7 @@ def test_cause_and_first_fix_have_the_faulty_setting(in_tmp_path, kind):
         assert score.corrects_setting(fault, report, record)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["priority-class", "daemonset-grew", "storage-class"])
 def test_export_that_shows_what_it_lacks_never_turns_a_no_into_a_yes(in_tmp_path, kind):
     counts = Counter()

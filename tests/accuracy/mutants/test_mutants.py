@@ -26,7 +26,8 @@ def node_setting(name, label="disk"):
     return {"object": {"kind": "Node", "name": name}, "path": f"/metadata/labels/{label}"}
 
 
-@pytest.mark.parametrize(("size", "min_named"), [(10, 80), pytest.param(120, 90, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "min_named"), [(10, 80), (120, 90)])
 def test_sample_meets_the_thresholds(size, min_named):
     base = records.read()
     rows = [evaluate(base, case) for case in random.Random(1).sample(records.cases(base["mutants"]), size)]

@@ -19,7 +19,7 @@ COVERED = {name for text in (*(row.covers for row in ROWS.values()), *WITHOUT_RO
 GROUPS = [group for groups in INVENTORY.values() for group in groups]
 
 
-@pytest.mark.slow("healthy-Deployment", "runtime-selector-StatefulSet", keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(("row", "kind"), [(name, kind) for name, row in ROWS.items() for kind in row.kinds])
 def test_every_question_gets_the_real_verdict(tmp_path, row, kind):
     cells = matrix.replay(row, kind, tmp_path)
@@ -38,7 +38,7 @@ def plugin(request):
     PLUGINS.remove(request.param)
 
 
-@pytest.mark.slow("NoWrites-Deployment", "NoNewPods-Deployment", "NoNewPods-DaemonSet")
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_toy_plugin_stops_every_question(in_tmp_path, plugin, kind):
     stops = Need.POD if plugin is toy_plugin.NoNewPods else ~Need.NOTHING

@@ -15,20 +15,22 @@ def assert_share(rows, min_share):
     assert sum(row["right"] for row in rows) >= min_share * len(rows), [row for row in rows if not row["right"]]
 
 
-@pytest.mark.parametrize("size", [5, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [5, 100])
 def test_mutants_among_harmless_differences(size):
     base = mutant_records.read()
     cases = random.Random(1).sample(mutant_records.cases(base["mutants"]), size)
     assert_share([score_mutant(base, case, 1, "--no-fixes") for case in cases], 0.95)
 
 
-@pytest.mark.parametrize("every", [20, pytest.param(1, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("every", [20, 1])
 def test_faults_after_all_nodes_were_replaced(every):
     records = fault_records.read(RECORDS)[::every]
     assert_share([row for record in records for row in score_record(record, "--no-fixes")], 0.9)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", benchmark.FAULTS)
 def test_small_benchmark_names_its_fault(tmp_path, fault):
     benchmark.write_inputs(tmp_path, nodes=12, differences=40)

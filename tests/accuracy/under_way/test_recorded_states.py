@@ -31,7 +31,7 @@ def same_change(record):
     return f"drain {record['drain']}" if "drain" in record else "gate -f r.json"
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", STUCK)
 def test_repeating_a_change_repairs_nothing(name):
     record = RECORDS[name]
@@ -39,7 +39,7 @@ def test_repeating_a_change_repairs_nothing(name):
     assert verdict == ("unknown" if record["kind"] in BOUND_REPLACEMENTS else "no")
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STUCK)
 def test_commands_name_the_same_cause(name):
     record = RECORDS[name]
@@ -51,13 +51,14 @@ def test_commands_name_the_same_cause(name):
     assert len({result.report["blocked"][0]["cause"]["type"] for result in results}) == 1
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", HEALTHY)
 def test_change_that_goes_on_to_finish_passes(name):
     record = RECORDS[name]
     assert [replay(record, command).exit_code for command in ("explain", "simulate", same_change(record))] == [0, 0, 0]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "fields"), [("multi-attach-1", {"strategy": {"type": "Recreate"}}), ("too-few-19", {"replicas": 3})]
 )

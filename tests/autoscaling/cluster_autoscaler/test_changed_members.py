@@ -46,7 +46,7 @@ def taint_patch(name):
     return {"json-patch": {"object": f"node/{name}", "patch": patch}}
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "explain", "capacity"])
 @pytest.mark.parametrize(
     "changes",
@@ -64,7 +64,7 @@ def test_group_does_not_grow_for_a_pod_that_its_members_reject(gets_node, comman
     assert not gets_node(command, changes, nodeSelector=SSD)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes",
     [

@@ -160,6 +160,7 @@ def test_nodes_are_matched_to_their_group_before_and_after_redaction(deploy, nam
     assert deploy(None, 9).count == 1
 
 
+@pytest.mark.slow
 def test_priorities_and_flags_survive_redaction(deploy):
     flags = "--expander", "priority", "--max-nodes-total=5", "--cloud-config=/acme", "--namespace=acme"
     cluster = [
@@ -173,6 +174,7 @@ def test_priorities_and_flags_survive_redaction(deploy):
     assert deploy(None, 28).count == 3
 
 
+@pytest.mark.slow
 def test_legacy_text_status_config_map_supplies_group_bounds(deploy):
     text = f"""Cluster-autoscaler status at 2026-12-01 09:30:00.5 +0000 UTC:
 Cluster-wide:
@@ -187,13 +189,14 @@ NodeGroups:
     assert deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 20).count == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["[", "nodeGroups: 3", "nodeGroups: [{name: a}]", "- a"])
 def test_malformed_status_is_a_caveat(deploy, text):
     result = deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 5)
     assert (result.fits, "data.status" in result.caveats) == (False, True)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("source", [status(), status(group("unmatched", 0)), deployment()])
 def test_group_without_a_node_template_gives_an_unknown_verdict(deploy, source):
     assert deploy([member("n1"), source], 5).verdict == "unknown"
@@ -207,6 +210,7 @@ def test_stopped_autoscaler_adds_nothing(deploy):
     assert not deploy([*MAIN, deployment(replicas=0)], 5).fits
 
 
+@pytest.mark.slow
 def test_group_in_backoff_is_skipped(deploy):
     result = deploy([member("n1"), status(group(asg("main"), scale_up="Backoff"))], 5)
     assert result.reasons == ["unavailable: in backoff after failed scale-up"]
@@ -217,12 +221,14 @@ def test_requested_nodes_arrive_although_the_target_is_at_the_maximum(deploy):
     assert (result.count, "already requested 2 nodes" in result.notes) == (2, True)
 
 
+@pytest.mark.slow
 def test_node_template_keeps_daemon_set_pods_after_last_node_is_removed(deploy):
     daemon = pod("agent", "n1", cpu="2", owner=controlled("DaemonSet", "agent"))
     result = deploy([*MAIN, daemon, node("control-plane", cordoned=True)], 6, "--remove-node n1")
     assert (result.fits, result.count) == (True, 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "fits"),
     [
@@ -237,7 +243,7 @@ def test_only_transient_taints_are_dropped_from_new_nodes(deploy, key, fits):
     assert deploy(cluster, 1).fits is fits
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("source", [{"hostPath": {"path": "/var/log"}}, {"emptyDir": {}}])
 def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
     agent = workload("DaemonSet", "agent", cpu="2", pod={"volumes": [{"name": "logs", **source}]})
@@ -245,11 +251,13 @@ def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
     assert (result.fits, result.count) == (True, 3)
 
 
+@pytest.mark.slow
 def test_label_on_only_one_node_is_not_copied_to_new_nodes(deploy):
     cluster = [member("n1", labels={"disk": "ssd"}), member("n2"), status(group(asg("main"), 2))]
     assert deploy(cluster, 5, nodeSelector={"disk": "ssd"}).count == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("value", "fits"), [(-10, True), (-11, False)])
 def test_expendable_pod_does_not_trigger_scale_up(deploy, value, fits):
     low = {
@@ -267,6 +275,7 @@ def test_nodes_are_spread_over_the_zones_that_have_not_failed(deploy):
     assert deploy(ZONAL, 24, f"--fail-domain {ZONE}=a").zones == {"b": 2, "c": 2}
 
 
+@pytest.mark.slow
 def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     result = deploy(ZONAL, 5, nodeSelector={ZONE: "c"})
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
@@ -284,6 +293,7 @@ def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(d
     assert (result.zones, result.fits) == (zones, "b" in zones)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("zone", "fits"), [("a", True), ("b", False)])
 def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     template = {"allocatable": {"cpu": "4", "memory": "16Gi"}, "labels": {"role": "db"}}
@@ -292,7 +302,7 @@ def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     assert (result.fits, result.count) == (fits, int(fits))
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("owner", ["ExtendedDaemonSetReplicaSet", "ReplicaSet"])
 @pytest.mark.parametrize("value", ["true", "false"])
 def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner, value):
@@ -300,7 +310,7 @@ def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner
     assert deploy([*MAIN, agent], 1, cpu="3").count == (value == "false")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("created", "count"), [("2026-12-01T09:00:00Z", 0), ("2026-12-01T09:50:00Z", 1)])
 @pytest.mark.parametrize("taint", ["example.com/starting", "startup-taint.cluster-autoscaler.kubernetes.io/cni"])
 def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, taint, created, count):
@@ -318,7 +328,7 @@ def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):
     assert deploy(ZONAL, 24, **spread(HOST)).fits
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "daemon_namespace", "key", "flags"),
     [
@@ -346,12 +356,14 @@ def test_spare_nodes_do_not_change_what_many_rounds_order(ask, monkeypatch, seed
     assert len(reports[0]["cluster"]["scaleUp"]["newNodes"]) == 3
 
 
+@pytest.mark.slow
 def test_losing_half_of_the_nodes_stops_the_autoscaler(deploy):
     cluster = [*(member(f"n{i}", zone="ab"[i % 2]) for i in range(8)), status(group(asg("main"), 8))]
     result = deploy(cluster, 17, f"--fail-domain {ZONE}=a --fail-mode unreachable")
     assert (result.count, "4 of 8 nodes are unready" in result.reasons[0]) == (0, True)
 
 
+@pytest.mark.slow
 def test_gke_balances_zones_and_flags_an_ambiguous_maximum(deploy):
     nodes = [node(f"gke-acme-web-{z}-x", z, labels={"cloud.google.com/gke-nodepool": "web"}) for z in "ab"]
     cluster = [*nodes, status(*(group(GKE_URL.format(z, z), 1, 3) for z in "ab"))]
@@ -368,6 +380,7 @@ def test_random_expander_lists_all_groups_it_could_choose(deploy):
     assert choices in deploy([*TWO_POOLS, deployment("--expander=random", "--max-nodes-total=3")], 20).caveats
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flag", ["--expander=grpc", "--gpu-total=t4:0:2", "--max-nodes-total=$(MAX)"])
 def test_flag_that_is_not_simulated_is_a_caveat(deploy, flag):
     assert flag.partition("=")[0] in deploy([*MAIN, deployment(flag)], 5).caveats
@@ -384,6 +397,7 @@ def test_pod_that_only_the_real_scheduler_rejects_adds_no_nodes(deploy):
     assert (result.count, result.reasons[0].partition(":")[0]) == (0, "ignored")
 
 
+@pytest.mark.slow
 def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
     cluster = [*MAIN, replica("web", "n1", cpu="1")]
     assert ask("drain n1 -c cluster.json", cluster=cluster)[0] == 1
@@ -400,6 +414,7 @@ def test_node_groups_file_sets_max_size(deploy, cluster, entry):
     assert (result.count, result.verdict) == (2, "does-not-fit")
 
 
+@pytest.mark.slow
 def test_node_groups_file_template_allows_scale_up_from_zero(deploy):
     template = {"allocatable": {"cpu": 16, "memory": "64Gi"}, "labels": {"size": "big"}}
     groups = groups_file({"name": "big", "template": template, "zones": ["b"]})

@@ -125,7 +125,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=22)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cluster", "expected"), CASES)
 def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain n1 -c cluster.json", cluster=cluster)[1]) == expected
@@ -134,6 +134,7 @@ def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain node0001 -c redacted.json")[1]) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("time", "expected"),
     [
@@ -157,7 +158,7 @@ def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
     assert (result.passed, "local storage" in result.stdout) == (True, True)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "cpu", "removed"), [(0, "100m", 3), (2, "100m", 2), (0, "1500m", 2)])
 def test_autoscaler_removes_only_the_nodes_that_can_go_together(ask, minimum, cpu, removed):
     names = [f"n{i}" for i in range(4)]
@@ -169,6 +170,7 @@ def test_autoscaler_removes_only_the_nodes_that_can_go_together(ask, minimum, cp
     assert sum(not entry["neededAfterOthers"] for entry in entries) == removed
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("pool", "removed"), [("fixed", ["n1"]), ("main", ["n1", "s1", "s2"])])
 def test_plan_shrink_keeps_a_system_pool_of_fixed_size(ask, pool, removed):
     system = [member(name, pool, taints=["CriticalAddonsOnly=true:NoSchedule"]) for name in ("s1", "s2")]
@@ -192,7 +194,7 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "removed"),
     [

@@ -66,6 +66,7 @@ def added(nodes):
     return Counter(new.pool for new in nodes)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "max_nodes", "count", "requests", "constraints", "expected"),
     [

@@ -38,11 +38,13 @@ def simulate(ask):
     return run
 
 
+@pytest.mark.slow
 def test_node_pool_from_a_manifest_launches_the_clusters_own_type(simulate):
     report = simulate([], pool(), web(9))
     assert (counts(report), new_nodes(report), caveats(report)) == ((9, 0), ["m5.xlarge zone-a"] * 3, [])
 
 
+@pytest.mark.slow
 def test_daemon_set_requests_reduce_the_capacity_of_new_nodes(simulate):
     agent = workload("DaemonSet", "agent", None, pod={"containers": [container(cpu="1500m")]})
     report = simulate([pool(), agent], web(6))
@@ -75,13 +77,14 @@ def test_cheapest_instance_type_is_launched(simulate):
     assert (new_nodes(report), report["cluster"]["scaleUp"]["costPerHour"]) == (["frugal zone-b"] * 2, 1)
 
 
+@pytest.mark.slow
 def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
     preferred = pool(requirement(CAPACITY_TYPE, "In", "on-demand"), weight=10, limits={"cpu": 12})
     report = simulate([preferred, pool(name="overflow")], web(2, "3"))
     assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
 def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))
@@ -129,7 +132,7 @@ REASONS = {
 }
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow
 @pytest.mark.parametrize("expected", REASONS)
 def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
@@ -141,6 +144,7 @@ def test_windows_node_class_cannot_use_the_types_of_linux_nodes(simulate):
     assert reason(report).startswith("unknown: the input shows no instance types")
 
 
+@pytest.mark.slow
 def test_unknown_attachment_limit_is_a_caveat_with_many_volumes(simulate):
     storage = manifest("storage.k8s.io/v1", "StorageClass", "gp3")
     storage |= {"provisioner": "ebs.csi.aws.com", "volumeBindingMode": "WaitForFirstConsumer"}
@@ -173,6 +177,7 @@ def test_nothing_launches_in_a_failed_zone(simulate):
     assert reason(report).startswith("unavailable")
 
 
+@pytest.mark.slow
 def test_failed_zone_still_counts_for_spread(simulate):
     report = simulate([pool()], web(2, "3", **SPREAD), flags=f"--fail-domain {ZONE}=zone-a")
     assert (counts(report), reason(report)) == (
@@ -193,6 +198,7 @@ def test_pod_waits_for_a_starting_node(simulate):
     assert reason(simulate([pool(), node, claim], web())) == "unknown: waits for node c to finish starting"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("created", "code"), [("00:00", "unavailable"), ("00:58", "unknown")])
 def test_overdue_node_claim_is_the_reason(simulate, created, code):
     node, claim = managed("c", "b", initialized=False)
@@ -229,7 +235,7 @@ CAVEATS = {
 }
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", CAVEATS)
 def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())

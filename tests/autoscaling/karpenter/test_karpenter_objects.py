@@ -27,7 +27,7 @@ MALFORMED = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("field", MALFORMED)
 def test_malformed_object_is_an_error_in_a_manifest_and_a_caveat_in_a_cluster(ask, field):
     _, report = ask("simulate -c c.json", c=cluster(MALFORMED[field]))
@@ -37,6 +37,7 @@ def test_malformed_object_is_an_error_in_a_manifest_and_a_caveat_in_a_cluster(as
         ask("simulate -c c.json -f m.yaml")
 
 
+@pytest.mark.slow
 def test_snapshots_keep_the_result_but_no_secrets(ask):
     node_pool = pool(
         requirement(f"{AWS}generation", "Gte", "5"),

@@ -33,7 +33,7 @@ def scale_down(ask):
     return run
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pods", "field", "subject"),
     [
@@ -81,11 +81,13 @@ def test_pods_that_prefer_separate_nodes_need_several_new_ones(scale_down):
     assert (blocker["code"], blocker["value"], blocker["condition"]) == ("several-new-nodes", "2", "")
 
 
+@pytest.mark.slow
 def test_limits_of_the_node_pool_are_named(scale_down):
     (blocker,) = scale_down(*web(cpu="3"), node_pool=pool(ON_DEMAND, limits={"cpu": "4"}))["blockers"]
     assert (blocker["code"], blocker["field"]) == ("no-other-node", "spec.limits")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("price", "codes", "replacement"), [(0.5, [], "other"), (1, ["no-cheaper-node"], "")])
 def test_node_is_replaced_only_by_a_cheaper_one(scale_down, price, codes, replacement):
     types = catalogue("a", "m5.xlarge")
@@ -114,7 +116,7 @@ def test_pods_are_tried_on_the_other_nodes_even_without_node_pools(ask):
     ]
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["drain a", "plan --shrink"])
 @pytest.mark.parametrize(
     ("reason", "was_pinned", "remains"),
@@ -131,6 +133,7 @@ def test_event_outlasts_a_change_only_as_a_doubt_and_if_unexplained(ask, command
     assert (result["blockers"], bool(result["recorded"]), result["recordedBeforeChange"]) == ([], remains, remains)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "expected"), [("ab", 1), ("aa", 0)])
 def test_plan_names_the_workloads_that_it_gathers_on_one_node(ask, nodes, expected):
     _, owner = s.deployment("web", 2)

@@ -27,6 +27,7 @@ def node_pool(disruption, **template):
     return result
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "new", "disrupts"),
     [
@@ -80,6 +81,7 @@ def test_node_class_drifts_by_the_fields_that_karpenter_hashes(ask, fields, disr
     assert ("autoscaler-disrupts-nodes" in [caveat["code"] for caveat in report["cluster"]["caveats"]]) == disrupts
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("tag", "is_kept"), [("1.13.0", True), ("1.15.0", False), ("1.15.2", True), ("dev", True)])
 def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
     pod = replica("web0", "a", cpu="1")
@@ -89,6 +91,7 @@ def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
     assert bool(ask("drain a -c c.json", c=cluster)[1]["scaleDown"][0]["blockers"]) == is_kept
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("new", "is_doubt"), [(node_pool(OPEN), False), (node_pool(WHEN_EMPTY, **TAINTED), True)])
 def test_shrink_doubts_a_drift_but_not_the_removal_that_it_asks_about(ask, new, is_doubt):
     report = ask("plan --shrink -f r.json -c c.json", c=[*RUNNING, node_pool(WHEN_EMPTY)], r=[new])[1]

@@ -10,7 +10,7 @@ from tests.support.cases import patched
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
-@pytest.mark.sampled("batch")
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", range(12))
 def test_damaged_cluster_causes_no_internal_error(batch):
     exit_codes = []
@@ -29,6 +29,7 @@ def test_every_command_that_reads_a_cluster_is_asked():
     assert unasked == {"completion", "config", "conformance", "mcp", "render", "view"}
 
 
+@pytest.mark.slow
 def test_error_in_the_search_for_fixes_is_a_problem(monkeypatch):
     monkeypatch.setattr("kschedctl.advice.search.loop._Search.__init__", None)
 

@@ -33,6 +33,7 @@ def test_chart_sees_build_variables_and_built_in_kinds():
     assert added(application({"path": "chart", "helm": helm}), files).cpu("Deployment/api") == "300m"
 
 
+@pytest.mark.slow
 def test_hydrator_is_named_as_unsupported():
     root = application(sourceHydrator={"drySource": {"path": "apps"}})
     del root["spec"]["source"]

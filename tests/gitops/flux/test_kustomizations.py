@@ -58,6 +58,7 @@ def test_outcome_of_change(name):
     assert RenderedChange(files(), head).outcome == outcome
 
 
+@pytest.mark.slow
 def test_resumed_kustomization_is_not_excused_by_its_base():
     large = deployment(cpu=OVERSIZED)
 

@@ -67,7 +67,7 @@ FAILURES = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAILURES)
 def test_headline_has_the_cause_and_a_step_follows(report_of, name):
     expectations, release, facts = FAILURES[name]
@@ -78,6 +78,7 @@ def test_headline_has_the_cause_and_a_step_follows(report_of, name):
     assert all(isinstance(block, FilterTable) for block in shown.screen_blocks)
 
 
+@pytest.mark.slow
 def test_headline_names_the_change_that_takes_a_node_away(report_of):
     report = report_of({"schedulable": "all"}, [api(2, 2000)], changes=[{"cordon": "a1"}])
     assert document(report).verdict.text.startswith("With a1 cordoned, 1 pod of shop/api")
@@ -90,6 +91,7 @@ def test_tested_surge_is_the_first_step_of_a_failed_upgrade(report_of):
     assert "maxSurge" in step.actions[0].instruction
 
 
+@pytest.mark.slow
 def test_report_of_an_earlier_release_shows_its_findings(report_of):
     report = report_of({"schedulable": "all"}, [api(3, 3000)])
     (scenario,) = report.scenarios

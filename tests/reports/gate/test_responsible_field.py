@@ -78,7 +78,7 @@ def findings(tmp_path, monkeypatch):
     return of
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "release",
     [
@@ -258,6 +258,7 @@ def test_finding_points_to_manifest_line_that_blocks_scheduling(findings, releas
     assert [where for _, where in findings(release)] == [line]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "told"),
     [

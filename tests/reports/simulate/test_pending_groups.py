@@ -29,6 +29,7 @@ NODES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "groups"),
     [
@@ -57,7 +58,7 @@ def bare_pod(name, cpu, **more):
     return pod(name, cpu=cpu, labels={"name": name}, **more)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pods", "told"),
     [

@@ -27,6 +27,7 @@ PODS = {
 }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("data", PODS.values(), ids=PODS)
 @pytest.mark.parametrize("every", [True, False], ids=["every failure", "first failures"])
 def test_pending_pod_reasons_match_explain(data, every):
@@ -39,6 +40,7 @@ def test_pending_pod_reasons_match_explain(data, every):
     )
 
 
+@pytest.mark.slow
 def test_summary_of_random_pods_equals_the_reasons_of_every_node(sample_size):
     reused_count = summarized_count = 0
     for seed in range(sample_size(12)):

@@ -170,7 +170,7 @@ def test_cached_decisions_match_full_cycles_with_tiny_cache_limits(seed: int, mo
     play(seed, ALL_NODES)
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60, 70))
 def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     play(seed, replace(ALL_NODES, sampling=Sampling.UPSTREAM))
@@ -184,6 +184,7 @@ def test_random_clusters_exercise_the_cache_and_fill_up() -> None:
     assert seen[Outcome.UNSCHEDULABLE] > 50
 
 
+@pytest.mark.slow
 def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(best_nodes, "_MAX_CACHE_BYTES", 2**40)
     nodes = [node(f"n{i}", cpu="64") for i in range(30)]
@@ -201,7 +202,7 @@ def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pyte
     assert len(used - {None}) == 12
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_daemon_set_pods_share_cached_results_across_their_nodes(seed):
     rng = random.Random(seed)

@@ -77,6 +77,7 @@ def test_allocation_cached_across_nodes_equals_per_node_allocation(
         assert allocation_summary(together.allocator, node(name), wanted) == alone
 
 
+@pytest.mark.slow
 @given(slices(), st.lists(st.sampled_from(["take", "undo"]), max_size=12))
 def test_undo_restores_allocation_results(offered: list[ResourceSlice], steps: list[str]) -> None:
     book = ledger(*offered)

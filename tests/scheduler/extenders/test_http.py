@@ -100,6 +100,7 @@ def inline(name):
     return base64.b64encode((TLS / name).read_bytes()).decode()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "tls",
     [
@@ -123,7 +124,7 @@ def test_tls_works_with_certificate_files_or_inline_data(tls_server, tls, decisi
     assert feasible(decision) == ["n2"]
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "works"),
     [

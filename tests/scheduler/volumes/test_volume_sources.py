@@ -97,13 +97,13 @@ def check(run, tmp_path, monkeypatch, objects, volume):
         assert result.code in (0, 1), (verb, result.err, result.out)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("source", SOURCES)
 def test_commands_accept_every_inline_volume_source(run, tmp_path, monkeypatch, cluster, source):
     check(run, tmp_path, monkeypatch, cluster, {"name": "v", source: SOURCES[source]})
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("source", PV_SOURCES)
 def test_commands_accept_pvc_bound_to_every_pv_source(run, tmp_path, monkeypatch, cluster, source):
     claim = {

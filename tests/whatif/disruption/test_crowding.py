@@ -94,6 +94,7 @@ def test_proven_trials_pass_in_the_simulation(sample_size):
     assert min(outcomes[True], outcomes[False]) > 30
 
 
+@pytest.mark.slow
 def test_no_placement_fills_more_nodes_than_the_bound():
     rng = np.random.default_rng(1)
     placements = np.eye(4)[list(product(range(4), repeat=4))]  # (placement, pod, node)
@@ -137,6 +138,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_losses_that_are_proven(name):
     node_count, objects, expected = CASES[name]

@@ -64,6 +64,7 @@ def test_policy_decides_a_drain(command, rule, expression, verdict):
     assert ("'freeze'" in causes(report)) == (verdict != "yes")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", DRAINS)
 def test_accepted_rule_refuses_nothing(command):
     assert (
@@ -88,6 +89,7 @@ def test_cordoned_node_needs_no_update():
     assert report_of("drain n0", *WEB, *policy("false", "UPDATE", "nodes"), nodes=nodes)["verdict"] == "yes"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("expression", "verdict", "removed"), [("false", "yes", 1), (UNDECIDED, "unknown", 2)])
 def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict, removed):
     report = report_of("plan --shrink", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])
@@ -109,6 +111,7 @@ def test_shrink_counts_what_replacement_pods_request(overhead, removed):
     assert len(report_of("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expression", "verdict"), [*VERDICTS, ("object.spec.replicas == oldObject.spec.replicas", "yes")]
 )
@@ -145,6 +148,7 @@ def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
     assert len(report["nodes"]) == removed
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("mode", "effects"), [("ReadWriteOnce", {"degraded", "blocks-maintenance"}), ("ReadWriteMany", set())]
 )

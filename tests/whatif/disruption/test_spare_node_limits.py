@@ -88,7 +88,7 @@ CASES = {
 }
 
 
-@pytest.mark.slow(keep=10)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_trials_that_are_proven(name):
     node_count, objects, expected = CASES[name]

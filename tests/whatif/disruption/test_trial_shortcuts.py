@@ -44,6 +44,7 @@ def outcomes(simulator, without=()):
     return results
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_trials_are_the_same_without_inert_pods_or_remembered_templates(seed, monkeypatch):
     simulator = settled(tight_cluster(seed))

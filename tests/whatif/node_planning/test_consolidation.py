@@ -164,6 +164,7 @@ def test_savings_match_an_exhaustive_search_over_six_nodes(seed):
     assert result.cost - best >= result.lower_bound
 
 
+@pytest.mark.slow
 def test_more_expensive_node_is_removed():
     cluster = [
         sized("cheap", 4),
@@ -181,6 +182,7 @@ def test_more_expensive_node_is_removed():
     assert result.keep_reasons["cheap"].code is KeepReasonCode.NO_CAPACITY
 
 
+@pytest.mark.slow
 def test_empty_node_is_removed_first_then_nodes_with_fewest_pods():
     cluster = [
         *(sized(name, 4) for name in ("one", "none", "two")),
@@ -272,6 +274,7 @@ def test_node_that_cannot_be_removed_is_kept_with_a_reason(more, wish, hold, tex
     assert text in result.keep_reasons["n1"].text
 
 
+@pytest.mark.slow
 def test_node_is_removed_in_waves_if_a_pdb_limits_evictions():
     cluster = [sized("n1", 4), sized("n2", 8)]
     cluster += [replica(f"r{i}", "n1", cpu="1", labels={"app": "web"}) for i in range(3)]
@@ -324,6 +327,7 @@ def test_release_needs_capacity_and_blocks_removal_if_it_does_not_fit():
     assert (names(stopped), [task.workload.name for task in stopped.unscheduled_pods]) == ([], ["huge"])
 
 
+@pytest.mark.slow
 def test_unschedulable_pending_pod_does_not_block_node_removal():
     cluster = [sized("n1", 4), sized("n2", 4), replica("a", "n1", cpu="1"), replica("waits", cpu="9")]
 
@@ -336,6 +340,7 @@ def test_node_is_kept_for_a_pending_pod_that_fits():
     assert names(shrunk(cluster)) == []
 
 
+@pytest.mark.slow
 def test_headroom_limits_removal_without_moving_running_pods():
     cluster = [sized("full", 4), sized("half", 4), sized("none", 4)]
     cluster += [replica("a", "full", cpu="4"), replica("b", "half", cpu="2")]
@@ -346,6 +351,7 @@ def test_headroom_limits_removal_without_moving_running_pods():
     assert result.utilization_after.total()["cpu"].allocatable == 8000
 
 
+@pytest.mark.slow
 def test_daemon_set_and_static_pods_do_not_block_node_removal():
     static = pod("static", "n1", cpu="1")
     static["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "x"}
@@ -355,6 +361,7 @@ def test_daemon_set_and_static_pods_do_not_block_node_removal():
     assert names(shrunk(cluster)) == ["n1"]
 
 
+@pytest.mark.slow
 def test_node_removable_only_after_others_goes_in_a_later_round():
     """A node that can be removed only after others is cordoned in a later round."""
     cluster = random_cluster(random.Random(10), 10, full=0.5)

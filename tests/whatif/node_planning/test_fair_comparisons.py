@@ -53,6 +53,7 @@ def test_growth_plan_has_the_autoscalers_maximum():
     assert pool["sizeLimits"] == [{"zone": "", "maximum": 3, "nodes": 4}]
 
 
+@pytest.mark.slow
 def test_pool_that_already_lacks_capacity_keeps_what_it_has():
     cluster = [m.node("big", cpu=12000), m.node("used"), m.node("spare")]
     cluster += app("web", "big", "big", "big", "used", cpu=3900, strategy=RECREATE)
@@ -94,6 +95,7 @@ def test_swap_is_uncertain_if_its_drains_can_fill_the_spare_node(large_request, 
     assert (report["replacement"]["options"][0]["swap"], report["verdict"]) == (True, verdict)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", NODES)
 def test_fix_for_a_resized_pool_keeps_the_node_that_a_later_change_names(node):
     objects = app("web", *NODES, cpu=100, strategy=RECREATE, pod={"affinity": APART})

@@ -29,6 +29,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_forecast_of_pending_pods_equals_the_simulation(case):
     release, config = CASES[case]

@@ -24,6 +24,7 @@ def local_volume(node):
     ]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("other_price", "best"), [(0.3, ("", 0.55)), (0.25, ("other", 0.5))])
 def test_mixed_pool_moves_only_to_a_cheaper_type(other_price, best):
     nodes = [POOL[0], labeled(m.node("b1", "b", cpu=8000), {TYPE: "large"})]
@@ -33,6 +34,7 @@ def test_mixed_pool_moves_only_to_a_cheaper_type(other_price, best):
     assert (option["nodeType"], option["cost"]) == best
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("volumes", "kind"), [([], "not-collected"), (local_volume("a1"), "local")])
 def test_volumes_that_stop_every_move_are_not_held_against_a_type(volumes, kind):
     options = move("", [*DATABASE, *volumes], PLAN, shapes=SHAPES[:2]).run().report["replacement"]["options"]
@@ -47,12 +49,14 @@ def test_pdb_that_only_waits_for_a_pending_pod_is_not_the_cause():
     assert "drain-blocked-by-pdb" not in {caveat["code"] for caveat in report["cluster"]["caveats"]}
 
 
+@pytest.mark.slow
 def test_nodes_without_a_price_are_listed():
     catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": SHAPES}
     objects = [*POOL, m.node("odd", cpu=5000), *app("web", "a1")]
     assert Case(f"{PLAN} --shrink --catalogue types.json", objects, types=catalogue).report()["unpriced"] == ["odd"]
 
 
+@pytest.mark.slow
 def test_drainable_is_what_a_plan_without_the_protections_removes():
     annotations = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
     protected = [patched(node, metadata={"annotations": annotations}) for node in POOL]

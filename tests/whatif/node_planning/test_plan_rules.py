@@ -30,7 +30,7 @@ def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
     assert (fleet.meets_requirements, fleet.cost) == ((True, 1) if zone == "b" else (False, 0))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("selector", [{"kubernetes.io/os": "linux"}, {"kubernetes.io/arch": "amd64"}])
 def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     agent = workload("DaemonSet", "agent", pod={"nodeSelector": selector})
@@ -39,7 +39,7 @@ def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     assert (fleet.cost, fleet.lower_bound) == (4, pytest.approx(4))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("tolerant", [0, 1])
 def test_bound_ignores_capacity_that_the_pods_cannot_use(tolerant):
     release = [workload("Deployment", name, 4) for name in ("web", "api")]
@@ -122,6 +122,7 @@ def test_lower_bound_never_exceeds_the_cost_of_a_feasible_plan(seed):
         assert result.unscheduled or result.stuck_rollouts
 
 
+@pytest.mark.slow
 def test_new_nodes_do_not_share_the_hostname_of_their_template():
     shapes = [node_type(name, 4, 1, limit=1, labels={HOSTNAME: "template"}) for name in ("x", "y")]
 

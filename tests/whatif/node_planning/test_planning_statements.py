@@ -21,6 +21,7 @@ def screen(case):
     return " ".join(cli.run(*case.arguments).stdout.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("option", "is_failing_today"), [("", True), ("--survive today", True), ("", False)])
 def test_rollout_that_worsens_a_node_loss_does_not_make_the_bare_minimum_the_plan(option, is_failing_today):
     on_batch = {"nodeSelector": {"pool": "batch"}, "tolerations": [{"operator": "Exists"}]}
@@ -42,6 +43,7 @@ def test_shortage_after_joint_growth_is_called_simulated(others, competes):
     assert ("if all workloads grow" in screen(case)) is competes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("resources", "states_free_amount"), [("limits", True), ("requests", False)])
 def test_free_amount_after_joint_growth_is_not_called_todays(resources, states_free_amount):
     # If the pod's size comes from a limit, the headline gives amounts instead of the replica counts.
@@ -52,6 +54,7 @@ def test_free_amount_after_joint_growth_is_not_called_todays(resources, states_f
     assert ("free after that growth" in text) is ("after that growth" in text) is states_free_amount
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "exceeds"), [(4, True), (3, False)])
 def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds):
     members = nodes()
@@ -59,6 +62,7 @@ def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds)
     assert ("pool-autoscaled" in unknown_codes(case.report())) is exceeds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("spare", "added"), [(2, (2, "c4")), (4, (1, "c16")), (0, (1, "c16"))])
 def test_own_types_keep_to_the_node_pool_limit_if_they_can(spare, added):
     members = [m.node("small"), m.node("large", cpu=16000)]
@@ -67,6 +71,7 @@ def test_own_types_keep_to_the_node_pool_limit_if_they_can(spare, added):
     assert [(row["count"], row["instanceType"]) for row in report["nodes"]] == [added]
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 def test_margin_without_prices_takes_a_larger_node_and_not_one_more():
     cluster = [m.node("big"), m.node("little", cpu=1500), m.node("huge", cpu=16000), *app("old", "huge", cpu=16000)]
@@ -92,6 +97,7 @@ def test_history_has_no_replicas_of_a_simulated_hpa(before, after):
     assert (web["before"]["pods"], web["after"]["pods"]) == (before, after)
 
 
+@pytest.mark.slow
 def test_history_leads_with_the_resource_that_has_changed():
     def cluster(memory):
         return [m.node("a"), *app("web", *"aa", pod=container(resources={"requests": {"cpu": "1", "memory": memory}}))]

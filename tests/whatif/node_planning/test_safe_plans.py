@@ -37,6 +37,7 @@ def names(workloads):
 both_plans = pytest.mark.parametrize("ask", [resized, shrunk])
 
 
+@pytest.mark.slow
 @both_plans
 def test_report_has_the_minimum_and_the_safe_plan_has_its_own_key(ask):
     report = ask().report
@@ -45,6 +46,7 @@ def test_report_has_the_minimum_and_the_safe_plan_has_its_own_key(ask):
     assert (safe["safety"]["minimum"]["nodes"], names(safe["safety"]["minimum"]["exposed"])) == (2, ["web"])
 
 
+@pytest.mark.slow
 def test_large_cluster_gets_the_same_safe_shrink(monkeypatch):
     report = shrunk().report
     monkeypatch.setattr(margins, "MAX_PODS", 0)
@@ -63,7 +65,7 @@ def test_pool_that_survives_no_loss_today_has_no_safe_plan(ask):
     assert ask(objects=[*pinned, *STORE]).report["safePlan"] is None
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @both_plans
 @pytest.mark.parametrize("survive", ["nodes=1", "today"])
 def test_failure_of_another_pool_is_only_noted(ask, survive):
@@ -92,6 +94,7 @@ def test_long_list_skips_the_dear_types_and_has_estimates_only_in_the_safe_plan(
     assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.4, 33)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "node_type"), [(1000, "medium"), (6000, "large")])
 def test_catalogue_type_joins_the_pool_that_the_pods_need(cpu, node_type):
     spec = m.pod_spec(cpu, **ON_DATA, **m.one_per_node("store"))
@@ -127,6 +130,7 @@ def test_pod_limit_of_a_managed_group_is_capped_or_unknown(pods, replicas, verdi
     assert move("wide:1", web, "simulate --orders 1", nodes=EKS_POOL, shapes=[wide]).report()["verdict"] == verdict
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("label", "gpus", "verdict"), [("present", 1, "yes"), ("product", 1, "unknown"), ("present", 0, "no")]
 )

@@ -94,7 +94,7 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
         assert browser.run("document.querySelectorAll('tbody tr:not(.who, [hidden])').length") > 0
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

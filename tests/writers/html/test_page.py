@@ -340,7 +340,7 @@ def test_node_names_are_short_except_in_links_and_commands():
     assert parsed.all("i")[0]["id"] == f"node={name}"
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_every_command_writes_well_formed_html(verb, capsys, monkeypatch):
     from commands import main

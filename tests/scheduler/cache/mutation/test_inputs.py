@@ -46,6 +46,7 @@ MALFORMED = {
 }
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("field", "data"), MALFORMED.items(), ids=MALFORMED)
 def test_malformed_object_is_a_cluster_caveat_but_a_manifest_error(ask, field, data):
     code, report = ask("simulate -c c.json", c=[*nodes(), *running(), data])
@@ -95,7 +96,7 @@ CLUSTERS = {
 }
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(("objects", "fit"), CLUSTERS.values(), ids=CLUSTERS)
 def test_snapshots_keep_the_result_but_no_secrets(ask, objects, fit):
     expected = ["vpa-update-pending" for obj in objects if obj["kind"] == "VerticalPodAutoscaler"]

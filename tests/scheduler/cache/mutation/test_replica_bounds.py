@@ -21,7 +21,7 @@ def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, 
     assert ask("gate g.json -c c.json", g=scenario({"schedulable": "all"}, manifests=["m.json"]))[0] == 1
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "replicas", "autoscalers", "mode", "expected"),
     [
@@ -54,6 +54,7 @@ def test_hpa_bounds_apply_to_stateful_sets_and_argo_rollouts(ask, version, kind)
     assert counts(ask(SIMULATE, c=nodes(), m=[target, hpa(4, 5, {"kind": kind, "name": "web"})])[1]) == (4, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("maximum", "code"), [(7, 0), (8, 1)])
 def test_rollout_at_max_replicas_with_a_zone_down_needs_surge_capacity(ask, maximum, code):
     release = deployment(strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}, **OTHER)
@@ -61,6 +62,7 @@ def test_rollout_at_max_replicas_with_a_zone_down_needs_surge_capacity(ask, maxi
     assert ask(command, c=[*nodes(), *running(), hpa(2, maximum)], m=[release])[0] == code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("mode", "replicas"), [("current", 4), ("max", 6)])
 def test_pods_are_created_once_after_a_helm_hook(ask, mode, replicas):
     hook = pod("migrate", cpu="1", restartPolicy="Never")
@@ -70,12 +72,14 @@ def test_pods_are_created_once_after_a_helm_hook(ask, mode, replicas):
     assert (code, counts(report)) == (0, (replicas + 1, 0))
 
 
+@pytest.mark.slow
 def test_gate_scenario_replicas_key_selects_current_or_max(ask):
     for mode, code in [("current", 0), ("max", 1)]:
         gate = scenario({"schedulable": "all"}, replicas=mode)
         assert ask("gate g.json -c c.json", c=[*nodes(), *running(), hpa(2, 13)], g=gate)[0] == code
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("flags", "autoscalers"),
     [
@@ -90,6 +94,7 @@ def test_replica_count_that_cannot_be_applied_is_a_caveat(ask, command, flags, a
     assert caveats(report) == ["replicas-not-applied"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "maximum", "code"), [("hpa", 12, 0), ("hpa", 13, 1), ("deploy", 13, 0)])
 def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum, code):
     result, report = ask(f"capacity {name}/web -c c.json", c=[*nodes(), *running(), hpa(2, maximum)])

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.parametrize("command", ["explain", "preempt"])
 DAPR = running(annotations={"dapr.io/enabled": "true"})
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "objects", "expected"),
     [

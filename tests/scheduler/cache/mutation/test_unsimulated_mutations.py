@@ -55,7 +55,7 @@ def unknown(ask, command=RELEASE, **files):
     return text
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "fields"), INJECTED.items(), ids=INJECTED)
 def test_webhook_injected_scheduling_constraint_is_a_caveat(ask, name, fields):
     cluster = [*nodes(), HIGH, *running(**fields)]
@@ -65,6 +65,7 @@ def test_webhook_injected_scheduling_constraint_is_a_caveat(ask, name, fields):
     assert not unknown(ask, c=[*cluster, *running("c", "plain")])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "actual"),
     [
@@ -82,6 +83,7 @@ def test_defaulted_or_soft_constraints_are_not_reported_as_injected(ask, templat
     assert not unknown(ask, c=cluster, m=[deployment(3)])
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("kind", "fields", "actual", "is_injected"),
     [
