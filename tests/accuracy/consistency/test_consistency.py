@@ -13,13 +13,12 @@ from tests.support.autoscaled_nodes import AUTOSCALERS
 
 # The higher seeds combine features in ways that are rare among the first few.
 SEEDS = [*range(16), 36, 37, 57, 66, 95, 123, 130, 187, 287, 683, 1427, 11039, 11375, 20045]
-DEFAULT_SEEDS = [4, 7, 37]
 
 
 @pytest.fixture(scope="module")
-def tallies(request, without_fixes):
+def tallies(without_fixes):
     campaign = Campaign()
-    for seed in SEEDS if request.config.getoption("--full") else DEFAULT_SEEDS:
+    for seed in SEEDS:
         campaign.check(seed)
     return campaign.tallies
 

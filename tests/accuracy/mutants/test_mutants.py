@@ -27,12 +27,11 @@ def node_setting(name, label="disk"):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("size", "min_named"), [(10, 80), (120, 90)])
-def test_sample_meets_the_thresholds(size, min_named):
+def test_sample_meets_the_thresholds():
     base = records.read()
-    rows = [evaluate(base, case) for case in random.Random(1).sample(records.cases(base["mutants"]), size)]
+    rows = [evaluate(base, case) for case in random.Random(1).sample(records.cases(base["mutants"]), 120)]
     unnamed = [f"{row['question']} {row['id']}" for row in rows if not row["named"]]
-    assert missed_thresholds(rows, {"named": min_named, "false": 0, "unanswered": 0}) == {}, unnamed
+    assert missed_thresholds(rows, {"named": 90, "false": 0, "unanswered": 0}) == {}, unnamed
 
 
 def test_generator_yields_the_packed_mutants_of_workloads():

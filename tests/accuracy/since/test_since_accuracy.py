@@ -16,17 +16,15 @@ def assert_share(rows, min_share):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [5, 100])
-def test_mutants_among_harmless_differences(size):
+def test_mutants_among_harmless_differences():
     base = mutant_records.read()
-    cases = random.Random(1).sample(mutant_records.cases(base["mutants"]), size)
+    cases = random.Random(1).sample(mutant_records.cases(base["mutants"]), 100)
     assert_share([score_mutant(base, case, 1, "--no-fixes") for case in cases], 0.95)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("every", [20, 1])
-def test_faults_after_all_nodes_were_replaced(every):
-    records = fault_records.read(RECORDS)[::every]
+def test_faults_after_all_nodes_were_replaced():
+    records = fault_records.read(RECORDS)
     assert_share([row for record in records for row in score_record(record, "--no-fixes")], 0.9)
 
 
