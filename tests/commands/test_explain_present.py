@@ -296,7 +296,6 @@ def agent(cpu, **fields):
     return m.workload("DaemonSet", "agent", m.pod_spec(cpu, **fields))
 
 
-@pytest.mark.slow
 def test_daemon_set_manifest_counts_all_its_pods():
     exit_code, report, _ = run("explain", [*NODES, *BACKGROUND], agent(100))
 

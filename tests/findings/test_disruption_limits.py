@@ -45,7 +45,7 @@ DISCOVERED_LABELS = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("first", "second", "fields", "is_unknown"),
     [
@@ -69,7 +69,6 @@ def test_upgrade_depends_on_a_label_that_differs_in_the_pool(run_on, first, seco
     assert outcome(run_on, "drain", cluster, [], "--replace", "--allow-caveat", "upgrade-assumed") == expected
 
 
-@pytest.mark.slow
 def test_nodes_without_a_pool_are_no_evidence(run_on):
     nodes = [labeled("a1", {"disk": "ssd"}), labeled("a2", {})]
     for node in nodes:
@@ -80,7 +79,7 @@ def test_nodes_without_a_pool_are_no_evidence(run_on):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("survives", "workload", "is_lost"),
     [
@@ -106,7 +105,6 @@ def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     assert all(note["nextStep"] and lower_first(note["nextStep"]) in text for note in notes)
 
 
-@pytest.mark.slow
 def test_spread_fails_the_gate_and_the_note_does_not_lead(run_on):
     cluster = [m.node("a1", "a"), m.node("a2", "a"), m.node("b1", "b"), *REST, *replicas(["a1", "a2"])]
     spread = [{"workload": f"{m.NAMESPACE}/ReplicaSet/web", "over": m.ZONE, "minDomains": 2}]
@@ -118,7 +116,6 @@ def test_spread_fails_the_gate_and_the_note_does_not_lead(run_on):
     assert note["nextStep"] not in run_on(*question, expectations=expectations)[1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("label", ["pod-template-hash", "rollouts-pod-template-hash", "other"])
 def test_advised_constraint_counts_only_the_pods_of_one_revision(run_on, label):
     owner, *pods = replicas(["a1", "a1"])

@@ -19,7 +19,6 @@ def owned(owner, on, spec):
     return pod | {"metadata": pod["metadata"] | {"labels": {"app": "vault"}}}
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("objects", "changes", "verdict"),

@@ -8,7 +8,6 @@ from tests.support import manifests as m
 from tests.support.references import BASE, SPEC
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("command", "code"), [("simulate", "api-removed"), ("gate", "served")])
 def test_removed_version_is_one_blocker(run_on, command, code):
     def ask(version):

@@ -37,7 +37,6 @@ def findings(ask):
     return run
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", []), ("hook-failed", ["object-exists"])])
 def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
     job = annotated(helm_hook("pre-upgrade", "1"), {POLICY: policy})
@@ -45,7 +44,6 @@ def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
     assert findings(RUNNING, [web(), job]) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("annotations", "expected"), [(MANAGED, []), ({}, ["object-exists"])])
 def test_helm_adopts_only_its_own_objects(findings, annotations, expected):
     live = annotated(deployment("api", 0), annotations)
@@ -53,7 +51,6 @@ def test_helm_adopts_only_its_own_objects(findings, annotations, expected):
     assert findings([*CLUSTER, live], [labeled(deployment("api", 0), CHART)]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("labels", "volumes", "expected"), [(CHART, VOLUMES, []), ({}, [], []), (CHART, [], ["helm-wait-times-out"])]
 )
@@ -61,7 +58,6 @@ def test_helm_waits_for_an_unused_pvc(findings, labels, volumes, expected):
     assert findings(WITH_DISK, [labeled(CLAIM, labels), deployment("db", 1, volumes=volumes)]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("volumes", "expected"), [(VOLUMES, []), ([], ["helm-wait-times-out"])])
 def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
     chart = [
@@ -72,7 +68,6 @@ def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
     assert findings(WITH_DISK, chart) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "expected"), [("hook-succeeded", []), ("before-hook-creation", ["wave-deadlock"])])
 def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
     claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", POLICY: "hook-succeeded"})
@@ -80,7 +75,6 @@ def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
     assert findings(WITH_DISK, [web(), claim, job]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("limit", "expected"), [(1, []), ("25%", ["apply-rejected"])])
 def test_server_side_apply_keeps_the_defaults_of_a_rolling_update(findings, limit, expected):
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": limit, "maxUnavailable": limit}}
@@ -88,7 +82,6 @@ def test_server_side_apply_keeps_the_defaults_of_a_rolling_update(findings, limi
     assert findings(cluster, [with_spec(web(), strategy={"type": "Recreate"})]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("old_limit", "expected"), [("2", []), ("1", ["apply-rejected"])])
 def test_flux_tries_new_objects_against_the_old_quota(findings, old_limit, expected):
     def quota(limit):

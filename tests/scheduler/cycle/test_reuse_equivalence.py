@@ -81,13 +81,13 @@ ALL_NODES = SchedulingOptions(tie_break=TieBreak.UPSTREAM)
 SAMPLED = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_cached_decisions_match_full_cycles_after_random_changes(seed: int) -> None:
     play(seed, ALL_NODES)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     config = profile(percentageOfNodesToScore=20)
@@ -100,7 +100,7 @@ def test_cached_decisions_match_with_default_spread_constraints(seed: int) -> No
     play(seed, ALL_NODES, config=profile("PodTopologySpread", LIST_DEFAULTS))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Entries evicted from the caches are recomputed."""
@@ -110,13 +110,12 @@ def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: p
     play(seed, ALL_NODES)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_full_nodes_and_preemption(seed: int) -> None:
     play(seed, ALL_NODES, nodes=4)
 
 
-@pytest.mark.slow
 def test_random_histories_exercise_the_cache_and_unschedulable_pods() -> None:
     """Most scheduled pods are decided from the class cache, and some pods are unschedulable."""
     seen = play(1, ALL_NODES, nodes=4)
