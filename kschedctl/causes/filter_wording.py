@@ -50,7 +50,7 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 """The steps for a pod whose volume ties it to one host."""
 
 _SELECTION: Final = RejectionTemplates(
-    "no node matches {requirement}", "Add nodes that match {requirement}, or correct that rule"
+    "no node matches {requirement}", "Check {requirement}. If the pod needs that rule, add nodes that match it"
 )
 _ANTI_AFFINITY_STEP: Final = "Add {new_domain} for each pending pod, or run fewer of the conflicting pods"
 _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"

@@ -407,7 +407,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
 @pytest.mark.parametrize(
     ("cluster", "spec", "step"),
     [
-        ([m.node("a")], m.pod_spec(100, nodeSelector={"pool": "search"}), "nodeSelector pool=search, or correct"),
+        ([m.node("a")], m.pod_spec(100, nodeSelector={"pool": "search"}), "check nodeSelector pool=search."),
         (
             [m.node("a"), *deployed("db", 100, "a")],
             m.pod_spec(100, **ZONE_APART),
