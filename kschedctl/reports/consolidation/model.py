@@ -73,6 +73,7 @@ class LostTolerance(ReportObject, frozen=True):
         list[str], doc("The workloads that lose more pods than today in a failure of this kind.")
     ] = []
     pods_today: Annotated[int | None, doc("Number of pods that the same failure leaves unscheduled today.")] = None
+    verified: Annotated[bool, doc("False if both numbers are estimates. No workloads are listed then.")] = True
 
 
 class StayingNodes(ReportObject, frozen=True):
@@ -92,6 +93,7 @@ class StayingNodes(ReportObject, frozen=True):
     text: Annotated[str, doc("The reason in a sentence.")]
     nodes: Annotated[list[str], doc("The nodes.")]
     pods: Annotated[list[str], doc("The pods responsible.")]
+    tried: Annotated[bool, doc("False if `hold` is that of another node of the same pool, size and zone.")] = True
 
 
 class ClusterSize(ReportObject, frozen=True):
