@@ -202,6 +202,7 @@ def plan(
             "survive_as_today": spare.survives_as_today,
             "except_pinned": spare.except_pinned,
             "allows_estimates": report.output in (*_FOR_READERS, Format.NAME),
+            "prefers_safe_plan": report.output in _FOR_READERS and not (fix_file or report.strict_caveats),
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
         }
@@ -220,7 +221,6 @@ def plan(
                 max_cost=prices.max_cost,
                 most_trials=prices.trials or _MAX_MIXES,
                 ignore_pending=ignore_pending,
-                prefers_safe_plan=report.output in _FOR_READERS and not (fix_file or report.strict_caveats),
                 **shared_args,
             )
             plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
@@ -251,6 +251,7 @@ class _SharedRequestArgs(SimulationFields):
     survive_as_today: bool
     except_pinned: bool
     allows_estimates: bool
+    prefers_safe_plan: bool
     fail_mode: FailMode
     is_fail_mode_assumed: bool
 

@@ -33,8 +33,6 @@ def compared_option(result: TypeResult, search: ReplacementSearch) -> PoolOption
     limited_by = ""
     if result.limit:
         limited_by = _limit_name(result.limit, "failure" if search.survival.zones else "node loss")
-    elif result.is_by_requests:
-        limited_by = "requests only (see -o json)"
     elif search.options.request.count is None:
         limited_by = _floor_name(result, search)
     return PoolOption(
@@ -110,6 +108,8 @@ def _tie_of(pod: Pod, options: PoolOptions) -> _Tie | None:
 
 
 def _limit_name(problem: PoolProblem, failure_name: str) -> str:
+    if problem.estimate is not None:
+        return f"{problem.estimate.event_name}: {problem.estimate.limit}"
     if problem.restart is not None:
         workload = problem.restart.workload
         return f"{'next run' if workload.kind == 'CronJob' else 'restart'} of {workload.name}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from functools import cached_property
-from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -47,6 +46,7 @@ from kschedctl.whatif.changes.pool_names import pool_members, pool_rows
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import type_of
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
+from kschedctl.whatif.node_planning.estimated_risk import is_modeled
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.pool_options import PoolOptions
 from kschedctl.whatif.node_planning.present_safety import (
@@ -68,9 +68,6 @@ from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
-
-_MAX_PODS_TO_SIZE_ALL_TYPES: Final = 1000
-"""With more pods, each move takes seconds, and the count of a type takes about eight."""
 
 
 class PoolRequirements(Struct, frozen=True, kw_only=True):
@@ -156,13 +153,12 @@ class _PoolPlanner:
         """Return a finished search and its results, the best first."""
         if survival.nodes:
             survival = replace(survival, elsewhere=frozenset().union(*self._failing_pools.values()))
-        is_large_pool = len(self._options.before.api_state.pods_on(self._changed_nodes)) > _MAX_PODS_TO_SIZE_ALL_TYPES
         search = ReplacementSearch(
             self._options,
             survival,
             self._requirements.max_cost,
             keeps_today=is_safe_plan,
-            sizes_every_type=not (is_large_pool and self._requirements.allows_estimates),
+            uses_model=self._is_modeled(survival) and (survival.is_required or self._requirements.allows_estimates),
         )
         verifies_all = not (is_safe_plan or self._requirements.allows_estimates)
         results = search.run(self._requirements.max_trials, self._observer, verifies_all=verifies_all)
@@ -171,11 +167,19 @@ class _PoolPlanner:
             raise UsageError(f"--max-cost requires the price of pool {pool}", hint="Add it to the catalogue.")
         return search, results
 
+    def _is_modeled(self, survival: FailureTolerance) -> bool:
+        """The model moves one pool at a time."""
+        is_only_move = len(self._changed_nodes) == len(self._options.members)
+        return is_only_move and is_modeled(len(self._options.before.api_state.nodes), survival)
+
     def estimated_minimum(self) -> TypeResult | None:
         """Return the cheapest estimate without a spare node, unless the count is given."""
         if not self._is_searched:
             return None
-        search = ReplacementSearch(self._options, self._requirements.survival, self._requirements.max_cost)
+        survival = self._requirements.survival
+        search = ReplacementSearch(
+            self._options, survival, self._requirements.max_cost, uses_model=self._is_modeled(survival)
+        )
         return search.estimates(self._requirements.max_trials, self._observer, only_best=True)[0]
 
     def is_affordable(self, result: TypeResult) -> bool:
@@ -187,7 +191,7 @@ class _PoolPlanner:
     ) -> NodePlan:
         """Report the plan that keeps today's safety, with the bare `minimum` if that is less safe."""
         report = self.report(search, results)
-        bare = _bare_minimum(search, minimum) if minimum and minimum.fits else None
+        bare = _bare_minimum(search, results[0], minimum) if minimum and minimum.fits else None
         return replace(report, safety=replace(report.safety, as_today=True, minimum=bare))
 
     def report(self, search: ReplacementSearch, results: Sequence[TypeResult]) -> NodePlan:
@@ -241,10 +245,13 @@ class _PoolPlanner:
         return replace(report, fixes=_fixes(best.change, report, pool, planned) if is_usable else [])
 
 
-def _bare_minimum(safe_search: ReplacementSearch, minimum: TypeResult) -> BareMinimum | None:
+def _bare_minimum(safe_search: ReplacementSearch, safe: TypeResult, minimum: TypeResult) -> BareMinimum | None:
     """Describe the cheapest result, unless it is as safe as today."""
-    problem = _lost_failure(safe_search, minimum)
-    if problem is None and minimum.count >= safe_search.min_count(minimum.pool_type):
+    expense = safe_search.options.expense
+    is_cheaper = expense(minimum.pool_type, minimum.count) < expense(safe.pool_type, safe.count)
+    lacks_margin = safe_search.uses_model and is_cheaper
+    problem = None if minimum.is_by_requests else _lost_failure(safe_search, minimum)
+    if not (problem or lacks_margin) and minimum.count >= safe_search.min_count(minimum.pool_type):
         return None
     return BareMinimum(
         nodes=minimum.count,

@@ -12,7 +12,7 @@ The result is a `kschedctl.reports.consolidation.model.Consolidation`, the model
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property, partial
+from functools import cached_property
 from typing import BinaryIO
 
 from msgspec import Struct
@@ -57,9 +57,12 @@ from kschedctl.whatif.node_planning.consolidation import (
     DEFAULT_MAX_REMOVAL_ORDERS,
     ConsolidationRequirements,
     ConsolidationResult,
+    NodeRemovals,
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
+from kschedctl.whatif.node_planning.estimated_risk import is_modeled, pending_after_zone_losses
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog, catalog_for_cluster
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.present_safety import already_failing, present_tolerance, protects_pods
 from kschedctl.whatif.node_planning.right_sized_shrink import RightSizedPlan, shrink_right_sized
 from kschedctl.whatif.node_planning.safe_shrink import (
@@ -67,7 +70,6 @@ from kschedctl.whatif.node_planning.safe_shrink import (
     apart_from_pools,
     lost_failure,
     overfull_pools,
-    safe_requirements,
     without_failing_pools,
 )
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
@@ -95,6 +97,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer. Report neither if
             the documents show a safe plan instead.
         except_pinned: Let pods that are pinned to a lost node or zone stay pending.
+        prefers_safe_plan: Return the safe plan alone if it removes a node, with an estimate of the bare minimum.
     """
 
     catalogue: str | None = None
@@ -108,6 +111,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     survive_as_today: bool = False
     allows_estimates: bool = False
     except_pinned: bool = False
+    prefers_safe_plan: bool = False
 
 
 def consolidate(
@@ -145,6 +149,9 @@ def _shrink(
     observer: Observer = SILENT,
 ) -> Consolidation:
     planner = _ShrinkPlanner(prepared, question, type_file, ignored_autoscaling, observer)
+    wants_only_safe_plan = question.prefers_safe_plan or (question.survive_as_today and question.allows_estimates)
+    if wants_only_safe_plan and (report := planner.safe_report_alone()):
+        return report
     report = planner.report(planner.minimum)
     safe_plan = planner.safe_report(report)
     if safe_plan is None:
@@ -158,11 +165,6 @@ class _FoundRemovals(Struct, frozen=True):
     requirements: ConsolidationRequirements
     result: ConsolidationResult
     right_sized: RightSizedPlan | None = None
-
-    @property
-    def today(self) -> Simulator:
-        """The cluster with all its nodes and its present requests."""
-        return (self.right_sized.alone if self.right_sized else self.result).simulation.simulator
 
 
 class _ShrinkPlanner:
@@ -195,26 +197,73 @@ class _ShrinkPlanner:
             spec = replace(spec, changes=[change for change in spec.changes if not isinstance(change, RightSize)])
             today = simulate(prepared.cluster.session, prepared.scheduling, spec).simulator
             self.requirements = without_failing_pools(self.requirements, today)
+        self._is_resized = any(isinstance(change, RightSize) for change in self.requirements.spec.changes)
 
     @cached_property
     def minimum(self) -> _FoundRemovals:
         """The bare minimum."""
-        return _search(self._prepared, self.requirements, self._observer)
+        return self._search(self.requirements)
+
+    @cached_property
+    def _removals(self) -> NodeRemovals:
+        return self._removals_for(self.requirements)
+
+    def _removals_for(self, requirements: ConsolidationRequirements) -> NodeRemovals:
+        prepared = self._prepared
+        explain_decision = make_explainer(prepared.head, every_failure=True)
+        return NodeRemovals(prepared.cluster.session, prepared.scheduling, requirements, explain_decision)
+
+    def _search(
+        self, requirements: ConsolidationRequirements, when_resized: ConsolidationRequirements | None = None
+    ) -> _FoundRemovals:
+        """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
+
+        def search(own: ConsolidationRequirements) -> ConsolidationResult:
+            removals = self._removals_for(own) if self._is_resized else self._removals
+            return removals.search(
+                own, lambda tried: filter_reasons_by_node(with_every_failure(tried)), self._observer
+            )
+
+        if not self._is_resized:
+            return _FoundRemovals(requirements, search(requirements))
+        prepared = self._prepared
+        plans = shrink_right_sized(prepared.cluster.session, prepared.scheduling, requirements, search, when_resized)
+        return _FoundRemovals(requirements, plans.both, plans)
+
+    @cached_property
+    def _today(self) -> Simulator:
+        """The cluster with all its nodes and its present requests."""
+        right_sized = self.minimum.right_sized if self._is_resized else None
+        return (right_sized.alone if right_sized else self._removals).simulation.simulator
 
     @cached_property
     def _present_losses(self) -> PresentLosses:
-        return PresentLosses(self.minimum.today, self._question.fail_mode)
+        return PresentLosses(self._today, self._question.fail_mode)
+
+    @cached_property
+    def _estimated_minimum(self) -> list[str]:
+        """The nodes that the model removes if none has to be spare. Empty if the model does not apply."""
+        survival = self.requirements.survival
+        if self._is_resized or survival.is_required or not is_modeled(len(self._removals.prices), survival):
+            return []
+        return [] if self._today.newly_unscheduled else self._removals.estimate(self.requirements)
+
+    @cached_property
+    def _shrinking_pools(self) -> set[str]:
+        """The estimate comes first, so that the safe plan is the same whether or not the minimum is searched."""
+        estimated = [node for node in self._today.api_state.nodes if node.name in self._estimated_minimum]
+        nodes = estimated or [removal.node for removal in self.minimum.result.removals]
+        return {pool_or_instance_type(node) or UNNAMED_POOL for node in nodes}
 
     @cached_property
     def _tolerance_to_keep(self) -> FailureTolerance | None:
         """What a safe plan must survive, or None if no such plan is sought."""
-        minimum = self.minimum
         if self.requirements.survival.is_required:
             return None
-        pools = {pool_or_instance_type(removal.node) for removal in minimum.result.removals}
-        nodes = [node.name for node in minimum.today.api_state.nodes if pool_or_instance_type(node) in pools]
+        nodes = self._today.api_state.nodes
+        names = [node.name for node in nodes if (pool_or_instance_type(node) or UNNAMED_POOL) in self._shrinking_pools]
         tolerance = present_tolerance(self._present_losses)
-        return tolerance if protects_pods(tolerance, minimum.today, nodes) else None
+        return tolerance if self._estimated_minimum or protects_pods(tolerance, self._today, names) else None
 
     @cached_property
     def _lost_failure(self) -> FatalFailure | None:
@@ -222,40 +271,62 @@ class _ShrinkPlanner:
         tolerance = self._tolerance_to_keep
         return lost_failure(self.minimum.result, tolerance, self._prepared.scheduling) if tolerance else None
 
+    @cached_property
+    def _safe(self) -> _FoundRemovals:
+        assert self._tolerance_to_keep is not None
+        requirements = replace(
+            self.requirements, survival=self._tolerance_to_keep, survives_today=not self._is_resized
+        )
+        requirements = apart_from_pools(requirements, self._failing_pools, self._today.api_state.nodes)
+        if not self._is_resized:
+            return self._search(requirements)
+        return self._search(requirements, after_rollouts(requirements, self.minimum.result.simulation.simulator))
+
+    def safe_report_alone(self) -> Consolidation | None:
+        """Return the safe plan with an estimated minimum, or None if the exit code needs a verified one."""
+        if not (self._estimated_minimum and self._safe.result.removals):
+            return None
+        result = self._safe.result
+        savings = sum(self._removals.prices[name] for name in self._estimated_minimum)
+        bare = BareMinimum(
+            nodes=len(self._today.api_state.nodes) - len(self._estimated_minimum),
+            cost=round(result.cost - savings, 6) if self._has_prices else None,
+            verified=False,
+            exposed=[],
+        )
+        saves_more = round(savings - result.savings, 6) > 0
+        report = self._report_of_safe_plan(bare if saves_more else None)
+        return None if report.verdict == "no" else report
+
     def safe_report(self, report: Consolidation) -> Consolidation | None:
         """Return the plan that keeps today's safety, given the `report` of the bare minimum."""
         if report.verdict == "no" or (tolerance := self._tolerance_to_keep) is None:
             return None
-        minimum = self.minimum
-        safety = PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
         failure = self._lost_failure
-        if failure is None and minimum.right_sized is None:  # resized pods can land elsewhere, which a search tries
-            return replace(report, safety=safety)
-        requirements = safe_requirements(self.requirements, tolerance, minimum.result)
-        rolled_out = minimum.result.simulation.simulator
-        if failing := self._failing_pools():
-            requirements = apart_from_pools(requirements, failing, rolled_out.api_state.nodes)
-            safety = replace(safety, failing_pools=sorted(failing))
-        when_resized = after_rollouts(requirements, rolled_out) if minimum.right_sized else None
-        safe = _search(self._prepared, requirements, self._observer, when_resized)
-        if (failure and not minimum.right_sized) or safe.result.savings < minimum.result.savings:
-            bare = BareMinimum(
-                nodes=report.total - len(report.nodes),
-                cost=report.cost_after if report.priced else None,
-                exposed=named_workloads(pod.workload for pod in failure.pending) if failure else [],
-            )
-            safety = replace(safety, minimum=bare)
-        return replace(self.report(safe), safety=safety)
+        # Resized pods can land elsewhere, which a search tries. A proposal has a margin for rare orders.
+        if not (failure or self._is_resized or self._estimated_minimum):
+            return replace(report, safety=_as_today(tolerance))
+        bare = BareMinimum(
+            nodes=report.total - len(report.nodes),
+            cost=report.cost_after if report.priced else None,
+            exposed=named_workloads(pod.workload for pod in failure.pending) if failure else [],
+        )
+        saves_more = round(self.minimum.result.savings - self._safe.result.savings, 6) > 0
+        return self._report_of_safe_plan(bare if saves_more or (failure and not self._is_resized) else None)
 
+    def _report_of_safe_plan(self, minimum: BareMinimum | None) -> Consolidation:
+        safety = _as_today(self._safe.requirements.survival)
+        safety = replace(safety, minimum=minimum, failing_pools=sorted(self._failing_pools))
+        return replace(self.report(self._safe), safety=safety)
+
+    @cached_property
     def _failing_pools(self) -> dict[str, set[WorkloadKey]]:
-        """Return the pools that have no spare node, even once right-sized, if another pool has nodes to remove."""
-        minimum = self.minimum
+        """The pools that have no spare node, even once right-sized, if another pool has nodes to remove."""
         failing = overfull_pools(self._present_losses)
-        if failing and minimum.right_sized:
-            resized = overfull_pools(PresentLosses(minimum.result.simulation.simulator, self._question.fail_mode))
+        if failing and self._is_resized:
+            resized = overfull_pools(PresentLosses(self.minimum.result.simulation.simulator, self._question.fail_mode))
             failing = {pool: workloads for pool, workloads in failing.items() if pool in resized}
-        shrinking = {pool_or_instance_type(removal.node) or UNNAMED_POOL for removal in minimum.result.removals}
-        return failing if shrinking - failing.keys() else {}
+        return failing if self._shrinking_pools - failing.keys() else {}
 
     def report(self, found: _FoundRemovals) -> Consolidation:
         """Run the checks on a plan, and report it."""
@@ -273,16 +344,17 @@ class _ShrinkPlanner:
             changes=prepared.change_texts,
             scale_down=self._scale_down,
         )
+        is_minimum = found.requirements is self.requirements
         if found.right_sized:
             report = with_right_sizing(report, found.right_sized, prepared)
-        elif found is self.minimum and not question.allows_estimates:
+        elif is_minimum and not question.allows_estimates:
             report = replace(report, drainable=_removable_if_unprotected(prepared, found, prepared.scheduling))
-        elif found is self.minimum and not self._lost_failure:
+        elif is_minimum and not self._lost_failure:
             one_order = replace(prepared.scheduling, orders=1)
             report = replace(report, drainable_estimate=_removable_if_unprotected(prepared, found, one_order))
         report = replace(
             report,
-            no_longer_survives=list(_lost_tolerances(result, self._present_losses)),
+            no_longer_survives=list(self._lost_tolerances(result)),
             on_one_node=_workloads_on_one_node(result),
             safety=PlanSafety(already_failing=named_workloads(already_failing(asked))),
         )
@@ -291,6 +363,17 @@ class _ShrinkPlanner:
             ask_again=self._ask_again,
         )
         return answer(prepared, simulated, lambda _: with_scope(report, result.simulation, asked))
+
+    def _lost_tolerances(self, result: ConsolidationResult) -> Iterator[LostTolerance]:
+        """Yield the worst zone and the worst node whose loss does more harm than today."""
+        if not result.removals:
+            return
+        after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
+        if self._question.allows_estimates and self._estimated_minimum:
+            yield from _estimated_zone_loss(self._present_losses, after)
+        else:
+            yield from _worse_loss(self._present_losses, after, FailureUnit.ZONES)
+        yield from _worse_loss(self._present_losses, after, FailureUnit.NODES)
 
     def _ask_again(self, changed: PreparedSimulation) -> Consolidation:
         """Plan with a fix. The command ignores autoscalers, also if the fix enables them."""
@@ -344,27 +427,8 @@ def _requirements(
     )
 
 
-def _search(
-    prepared: PreparedSimulation,
-    requirements: ConsolidationRequirements,
-    observer: Observer,
-    when_resized: ConsolidationRequirements | None = None,
-) -> _FoundRemovals:
-    """Return the removals. With right-sizing, also return the comparison with shrinking alone."""
-    cluster = prepared.cluster
-    explain_decision = make_explainer(prepared.head, every_failure=True)
-    search = partial(
-        shrink,
-        cluster.session,
-        prepared.scheduling,
-        decision_inspector=explain_decision,
-        observer=observer,
-        keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
-    )
-    if not any(isinstance(change, RightSize) for change in requirements.spec.changes):
-        return _FoundRemovals(requirements, search(requirements))
-    right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search, when_resized)
-    return _FoundRemovals(requirements, right_sized.both, right_sized)
+def _as_today(tolerance: FailureTolerance) -> PlanSafety:
+    return PlanSafety(as_today=True, already_failing=named_workloads(already_failing(tolerance)))
 
 
 def _checked_header(
@@ -429,19 +493,26 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     return list(map(str, sorted(gathered, key=lambda key: -len(after.descendant_pods(key)))))
 
 
-def _lost_tolerances(result: ConsolidationResult, present: PresentLosses) -> Iterator[LostTolerance]:
-    """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
-    if not result.removals:
-        return
-    after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
-    for unit in (FailureUnit.ZONES, FailureUnit.NODES):
-        losses_by_workload = present.worsened_in(after, unit)
-        losses = [loss for own in losses_by_workload.values() for loss in own]
-        if worst := min(losses, key=lambda loss: (-loss.total, loss.domain), default=None):
-            yield LostTolerance(
-                "zone" if unit is FailureUnit.ZONES else "node",
-                worst.domain,
-                worst.total,
-                sorted(map(str, losses_by_workload)),
-                pods_today=present.pending_count(unit, worst.domain),
-            )
+def _worse_loss(present: PresentLosses, after: Simulator, unit: FailureUnit) -> Iterator[LostTolerance]:
+    """Yield the worst of the losses that cost some workload more pods than any does today."""
+    losses_by_workload = present.worsened_in(after, unit)
+    losses = [loss for own in losses_by_workload.values() for loss in own]
+    if worst := min(losses, key=lambda loss: (-loss.total, loss.domain), default=None):
+        yield LostTolerance(
+            "zone" if unit is FailureUnit.ZONES else "node",
+            worst.domain,
+            worst.total,
+            sorted(map(str, losses_by_workload)),
+            pods_today=present.pending_count(unit, worst.domain),
+        )
+
+
+def _estimated_zone_loss(present: PresentLosses, after: Simulator) -> Iterator[LostTolerance]:
+    """Estimate how much worse a zone loss gets. Only a simulation can show that none does."""
+    today = pending_after_zone_losses(PackingModel(present.today))
+    later = pending_after_zone_losses(PackingModel(after))
+    if len(today) > 1 and (worse := [zone for zone in later if later[zone] > today[zone]]):
+        zone = max(worse, key=later.__getitem__)
+        yield LostTolerance("zone", zone, later[zone], pods_today=today[zone], verified=False)
+    else:
+        yield from _worse_loss(present, after, FailureUnit.ZONES)

@@ -122,6 +122,7 @@ def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
             text=texts[nodes[0]],
             nodes=nodes,
             pods=[pod for node in nodes for pod in reasons[node].pods],
+            tried=reasons[nodes[0]].is_tried,
         )
         for nodes in grouped(sorted(reasons, key=natural_key), lambda node: (reasons[node].code, texts[node]))
     ]

@@ -1,12 +1,12 @@
 """Find nodes to remove, and an order in which all their pods can be rescheduled.
 
-The search starts from a lower bound, empties nodes in forks, and checks the result with a full drain and a restart of
-every workload.
+A plan that must survive a node loss is proposed in a model. Any other search starts from a lower bound, and empties
+nodes in forks. Both check their result with a full drain and a restart of every workload.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import default_node
 from kschedctl.autoscaling.instance_types.estimates import has_size_of
 from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
@@ -23,6 +24,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom, ReserveHeadroom
 from kschedctl.whatif.changes.targets import find_nodes
@@ -30,8 +32,10 @@ from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization
 from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
+from kschedctl.whatif.node_planning.consolidation_bound import KeptNodesBound, bound_for_prices
+from kschedctl.whatif.node_planning.estimated_risk import is_modeled
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
+from kschedctl.whatif.node_planning.proposed_removals import RemovalProposal, VerifiedRemovals
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
@@ -48,8 +52,6 @@ from kschedctl.whatif.simulate import (
 
 DEFAULT_MAX_REMOVAL_ORDERS: Final = 40
 """The default number of removal orders to try."""
-MAX_NODES_FOR_ALL_LOSSES: Final = 10
-"""Up to this size, each step of the search tries the loss of every node."""
 _CLOSE_TO_BOUND: Final = KeepReason(KeepReasonCode.NO_CAPACITY, "The remaining pods need nearly all of these nodes")
 
 
@@ -105,9 +107,7 @@ class ConsolidationRequirements(Struct, frozen=True):
         max_removal_orders: The maximum number of removal orders to try.
         waived: The reasons to keep a node that are ignored.
         left_alone: Further nodes that stay, with their reasons.
-        first_round: Nodes to try in place of the first search. Its check keeps those that are needed, and later
-            rounds only look for a few more.
-        max_orders_for_first_node: A higher limit on the removal orders, for as long as no node has been removed.
+        survives_today: Whether the cluster is known to meet `survival` with all its nodes.
     """
 
     spec: SimulationSpec
@@ -118,8 +118,7 @@ class ConsolidationRequirements(Struct, frozen=True):
     max_removal_orders: int = DEFAULT_MAX_REMOVAL_ORDERS
     waived: Sequence[KeepReasonCode] = ()
     left_alone: Mapping[str, KeepReason] = {}
-    first_round: Sequence[str] = ()
-    max_orders_for_first_node: int = 0
+    survives_today: bool = False
 
     @property
     def spec_with_headroom(self) -> SimulationSpec:
@@ -218,100 +217,175 @@ def consolidate(
         UsageError: HiGHS is not installed, or the target of a change was not found.
         InputError: An object is invalid.
     """
-    make_inspector = None if decision_inspector is None else lambda _: decision_inspector
-    keep_inspector = keep_inspector or decision_inspector
-    initial_simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
-    api_state = changed_cluster(base_session, options, requirements.spec)
-    session = settled_session(initial_simulation)
-    replaced = {node.name for move in api_state.pool_moves for node in move.removed}  # they stay if a move is stuck
-    nodes = {node.name: node for node in api_state.nodes if node.name not in replaced}  # before headroom is subtracted
-    matcher = NodeTypeMatcher(requirements.shapes, api_state)
-    node_types = {name: matcher.match(node) for name, node in nodes.items()}
-    default_price = float(not requirements.shapes)
-    price_by_node = {name: node_type.price if node_type else default_price for name, node_type in node_types.items()}
-    unpriced_nodes = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
-    unscheduled_pods = initial_simulation.simulator.newly_unscheduled
-    fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
-    keep_reasons = dict[str, KeepReason]()
-    drains = list[DrainSimulation]()
-    cuts: Sequence[Cut] = ()
-    removals = list[NodeRemoval]()
-    lower_bound = None
-    orders_tried = 0
-    search_finished = True
-    survival = requirements.survival
-    is_screened = (survival.nodes, survival.zones) == (1, 0) and len(nodes) > MAX_NODES_FOR_ALL_LOSSES
-    likely_failures = LikelyFailures(survival) if is_screened else None
-    check = RemovalCheck(options, survival, RestartCheck(initial_simulation.simulator), likely_failures)
-    rejected: dict[str, KeepReason] = {}
-    needed = dict(requirements.left_alone)
-    while not (unscheduled_pods or fatal_failure):
-        simulator = start_simulator(session, options, SimulationSpec(), pending=False)
-        nodes_to_keep = {node.name for selector in requirements.keep for node in find_nodes(api_state, selector)}
-        keep_reasons = needed | find_unremovable_nodes(
-            simulator.api_state, nodes_to_keep, unpriced_nodes, waived=requirements.waived
-        )
-        remaining_nodes = price_by_node.keys() & session.cluster.nodes.names
-        candidate_prices = {name: price_by_node[name] for name in sorted(remaining_nodes - keep_reasons.keys())}
-        # Each further round would restart every workload again, for a node or two.
-        remaining_cost = sum(price_by_node[name] for name in sorted(remaining_nodes))
-        if requirements.max_removal_orders <= DEFAULT_MAX_REMOVAL_ORDERS and is_close_to_bound(
-            len(removals), remaining_cost, lower_bound
-        ):
-            keep_reasons |= dict.fromkeys(candidate_prices, _CLOSE_TO_BOUND) | rejected
-            search_finished = False
-            break
-        search = RemovalSearch(
-            simulator,
-            candidate_prices,
-            requirements.survival,
-            orders_tried,
-            requirements.max_removal_orders,
-            observer,
-            check.restarts,
-            likely_failures,
-        )
-        if lower_bound is None and not drains and search.lower_bound is not None:
-            minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(candidate_prices)
-            kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
-            lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost
-        proposed = [] if drains else [name for name in requirements.first_round if name in candidate_prices]
-        find_nodes_to_remove = search.last_nodes if drains and requirements.first_round else search.nodes
-        drain_result, rejected = check.run(session, proposed or find_nodes_to_remove(keep_inspector))
-        orders_tried = search.orders_tried
-        search_finished = search_finished and search.has_trials_left
-        max_orders = max(requirements.max_removal_orders, 0 if drains else requirements.max_orders_for_first_node)
-        if drain_result is None and rejected and orders_tried < max_orders:
-            needed |= rejected  # other nodes may go instead
-            continue
-        if drain_result is None:
-            keep_reasons |= search.keep_reasons(rejected, keep_inspector)
-            break
-        pods_by_node = {name: list[PodOnDrainedNode]() for name in drain_result.nodes}
-        drains.append(drain_result)
-        cuts = cuts or check.cuts(drain_result)
-        for pod in drain_result.pods:
-            pods_by_node[pod.node].append(pod)
-        for name, pods in pods_by_node.items():
-            removals.append(NodeRemoval(nodes[name], len(drains), node_types[name], price_by_node[name], pods))
-        session = settled_session(drain_result)
-    return ConsolidationResult(
-        removals=removals,
-        keep_reasons=keep_reasons,
-        cost=sum(price_by_node.values()),
-        lower_bound=lower_bound,
-        simulation=initial_simulation,
-        drains=drains,
-        cuts=cuts,
-        unscheduled_pods=unscheduled_pods,
-        failed=fatal_failure,
-        session=session,
-        utilization_before=_utilization_without_headroom(initial_simulation.session, api_state),
-        utilization_after=_utilization_without_headroom(session, api_state),
-        orders_tried=orders_tried,
-        search_finished=search_finished,
-        unpriced_nodes=sorted(unpriced_nodes),
+    return NodeRemovals(base_session, options, requirements, decision_inspector).search(
+        requirements, keep_inspector or decision_inspector, observer
     )
+
+
+class _Rounds(Struct):
+    """What a search has found so far. See `ConsolidationResult` for the fields."""
+
+    session: Session
+    drains: list[DrainSimulation] = []
+    keep_reasons: dict[str, KeepReason] = {}
+    lower_bound: float | None = None
+    orders_tried: int = 0
+    search_finished: bool = True
+
+    def add(self, drained: DrainSimulation) -> None:
+        self.drains.append(drained)
+        self.session = settled_session(drained)
+
+
+class NodeRemovals:
+    """A cluster with the changes and prices of some requirements, for searches that differ only in other fields.
+
+    Attributes:
+        simulation: The simulation with all nodes.
+        prices: The price of each node.
+    """
+
+    def __init__(
+        self,
+        base_session: Session,
+        options: SchedulingOptions,
+        requirements: ConsolidationRequirements,
+        inspector: DecisionInspector | None = None,
+    ) -> None:
+        make_inspector = None if inspector is None else lambda _: inspector
+        self._options = options
+        self.simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
+        self._session = settled_session(self.simulation)
+        self._api_state = api_state = changed_cluster(base_session, options, requirements.spec)  # without headroom
+        replaced = {node.name for move in api_state.pool_moves for node in move.removed}  # a stuck move keeps them
+        self._nodes = {node.name: node for node in api_state.nodes if node.name not in replaced}
+        matcher = NodeTypeMatcher(requirements.shapes, api_state)
+        self._types = {name: matcher.match(node) for name, node in self._nodes.items()}
+        default_price = float(not requirements.shapes)
+        self.prices = {
+            name: node_type.price if node_type else default_price for name, node_type in self._types.items()
+        }
+        self._unpriced = {name for name, node_type in self._types.items() if requirements.shapes and node_type is None}
+
+    def estimate(self, requirements: ConsolidationRequirements) -> list[str]:
+        """Return the nodes that can go in the model. Nothing verifies them."""
+        simulator, _, prices = self._candidates(self._session, requirements)
+        return RemovalProposal(simulator, prices, requirements.survival).nodes()
+
+    def search(
+        self, requirements: ConsolidationRequirements, inspector: DecisionInspector | None, observer: Observer
+    ) -> ConsolidationResult:
+        """Return the verified removals that save the most. The `inspector` gets the pods that keep a node."""
+        today = self.simulation.simulator
+        survival = requirements.survival
+        failure = None if requirements.survives_today else next(survival.fatal_failures(today), None)
+        check = RemovalCheck(self._options, survival, RestartCheck(today))
+        if today.newly_unscheduled or failure:
+            rounds = _Rounds(self._session)
+        elif survival.is_required and is_modeled(len(self._nodes), survival):
+            rounds = self._proposed_round(requirements, check, inspector, observer)
+        else:
+            rounds = self._walked_rounds(requirements, check, inspector, observer)
+        return ConsolidationResult(
+            removals=list(self._removals(rounds.drains)),
+            keep_reasons=rounds.keep_reasons,
+            cost=sum(self.prices.values()),
+            lower_bound=rounds.lower_bound,
+            simulation=self.simulation,
+            drains=rounds.drains,
+            cuts=next(filter(None, map(check.cuts, rounds.drains)), ()),
+            unscheduled_pods=today.newly_unscheduled,
+            failed=failure,
+            session=rounds.session,
+            utilization_before=_utilization_without_headroom(self.simulation.session, self._api_state),
+            utilization_after=_utilization_without_headroom(rounds.session, self._api_state),
+            orders_tried=rounds.orders_tried,
+            search_finished=rounds.search_finished,
+            unpriced_nodes=sorted(self._unpriced),
+        )
+
+    def _proposed_round(
+        self,
+        requirements: ConsolidationRequirements,
+        check: RemovalCheck,
+        inspector: DecisionInspector | None,
+        observer: Observer,
+    ) -> _Rounds:
+        simulator, kept, prices = self._candidates(self._session, requirements)
+        bound = self._lower_bound(simulator, bound_for_prices(simulator.session, prices), kept, prices)
+        found = VerifiedRemovals(self._session, RemovalProposal(simulator, prices, check.survival), check, inspector)
+        found.run(requirements.max_removal_orders, observer)
+        rounds = _Rounds(self._session, lower_bound=bound, orders_tried=found.trials)
+        if found.drained:
+            rounds.add(found.drained)
+            _, kept_afterward, _ = self._candidates(rounds.session, requirements)  # as for a pool's minimum size
+            kept |= kept_afterward
+        rounds.keep_reasons = found.reasons | kept
+        rounds.search_finished = all(
+            why.code is not KeepReasonCode.SEARCH_LIMIT for why in rounds.keep_reasons.values()
+        )
+        return rounds
+
+    def _walked_rounds(
+        self,
+        requirements: ConsolidationRequirements,
+        check: RemovalCheck,
+        inspector: DecisionInspector | None,
+        observer: Observer,
+    ) -> _Rounds:
+        rounds = _Rounds(self._session)
+        max_orders = requirements.max_removal_orders
+        rejected: dict[str, KeepReason] = {}
+        while True:
+            simulator, rounds.keep_reasons, prices = self._candidates(rounds.session, requirements)
+            # Each further round would restart every workload again, for a node or two.
+            if max_orders <= DEFAULT_MAX_REMOVAL_ORDERS and self._is_close_to_bound(rounds):
+                rounds.keep_reasons |= dict.fromkeys(prices, _CLOSE_TO_BOUND) | rejected
+                return replace(rounds, search_finished=False)
+            search = RemovalSearch(
+                simulator, prices, check.survival, rounds.orders_tried, max_orders, observer, check.restarts
+            )
+            if rounds.lower_bound is None and not rounds.drains:
+                rounds.lower_bound = self._lower_bound(simulator, search.lower_bound, rounds.keep_reasons, prices)
+            drained, rejected = check.run(rounds.session, search.nodes(inspector))
+            rounds.orders_tried = search.orders_tried
+            rounds.search_finished = rounds.search_finished and search.has_trials_left
+            if drained is not None:
+                rounds.add(drained)
+            elif rejected and rounds.orders_tried < max_orders:  # other nodes may go instead
+                requirements = replace(requirements, left_alone={**requirements.left_alone, **rejected})
+            else:
+                rounds.keep_reasons |= search.keep_reasons(rejected, inspector)
+                return rounds
+
+    def _candidates(
+        self, session: Session, requirements: ConsolidationRequirements
+    ) -> tuple[Simulator, dict[str, KeepReason], dict[str, float]]:
+        """Return a simulator, the nodes that stay without a trial, and the prices of the others."""
+        simulator = start_simulator(session, self._options, SimulationSpec(), pending=False)
+        asked = {node.name for selector in requirements.keep for node in find_nodes(self._api_state, selector)}
+        kept = dict(requirements.left_alone)
+        kept |= find_unremovable_nodes(simulator.api_state, asked, self._unpriced, waived=requirements.waived)
+        names = (self.prices.keys() & session.cluster.nodes.names) - kept.keys()
+        return simulator, kept, {name: self.prices[name] for name in sorted(names)}
+
+    def _is_close_to_bound(self, rounds: _Rounds) -> bool:
+        cost = sum(self.prices.get(name, 0) for name in sorted(rounds.session.cluster.nodes.names))
+        return is_close_to_bound(sum(len(drained.nodes) for drained in rounds.drains), cost, rounds.lower_bound)
+
+    def _lower_bound(
+        self, simulator: Simulator, bound: KeptNodesBound | None, kept: Iterable[str], prices: Mapping[str, float]
+    ) -> float | None:
+        if bound is None:
+            return None
+        minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(prices)
+        return max(bound.cost, minimums_cost) + sum(self.prices.get(name, 0) for name in kept)
+
+    def _removals(self, drains: Sequence[DrainSimulation]) -> Iterator[NodeRemoval]:
+        for number, drained in enumerate(drains, 1):
+            pods = group_pairs((pod.node, pod) for pod in drained.pods)
+            for name in drained.nodes:
+                yield NodeRemoval(self._nodes[name], number, self._types[name], self.prices[name], pods.get(name, []))
 
 
 def _utilization_without_headroom(session: Session, api_state: ApiState) -> Utilization:

@@ -36,6 +36,15 @@ class KeptNodesBound(Struct, frozen=True):
     usable_nodes: Mapping[int, Mask] = {}
 
 
+def bound_for_prices(session: Session, prices: Mapping[str, float]) -> KeptNodesBound | None:
+    """Solve the relaxation for nodes by name, unless the requests of the running pods prove nothing."""
+    if replacements_need_less(session):
+        return None
+    return kept_nodes_lower_bound(
+        session, {session.cluster.nodes.row_of[name]: price for name, price in prices.items()}
+    )
+
+
 def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) -> KeptNodesBound | None:
     """Solve the relaxation. Return None if it is infeasible or there is nothing to choose.
 
@@ -48,7 +57,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
     """
     cluster = session.cluster
     candidate_rows = np.array(sorted(price_by_row), np.int64)
-    pods_by_class, capacity = _movable_pods(cluster)
+    pods_by_class, capacity = movable_pods(cluster)
     if not len(candidate_rows) or not pods_by_class:
         return None
     class_samples = [class_pods[0] for class_pods in pods_by_class]
@@ -99,7 +108,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
 
 def replacements_need_less(session: Session) -> bool:
     """Return whether admission gives some replacement pod a lower request or a looser node selector."""
-    for old_pod in (class_pods[0].pod for class_pods in _movable_pods(session.cluster)[0]):
+    for old_pod in (class_pods[0].pod for class_pods in movable_pods(session.cluster)[0]):
         new_pod = session.admit(replacement_pod(running_pod(old_pod, "")), existing=True)
         if isinstance(new_pod, AdmissionRejection):
             continue
@@ -112,7 +121,7 @@ def replacements_need_less(session: Session) -> bool:
     return False
 
 
-def _movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]:
+def movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]:
     """Return the movable pods by template, and each node's capacity for them, float64 (N, R + 1)."""
     pods_by_class: dict[int, list[PodRecord]] = {}
     capacity = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(np.float64)

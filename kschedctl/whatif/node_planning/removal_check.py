@@ -4,40 +4,35 @@ from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain, tee
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import Cordon
-from kschedctl.whatif.cuts import Cut, OrderBudget
+from kschedctl.whatif.cuts import Cut
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
-from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.limit_names import limit_names
+from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
-from kschedctl.whatif.orders import can_repeat
+from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationSpec
 
 _STUCK_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
 _RACING_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its pods are rescheduled only in some orders of events")
-_ORDERS: Final = 12
-_CYCLES_PER_WORKLOAD: Final = 40
-"""In each order, a workload is rolled out, restarted and lost with its nodes."""
-_RESTARTS_IF_CUT: Final = 200
+_RETREAT: Final = 0.01
+"""The share of a cluster's nodes that a failed plan gives up, since each attempt drains all nodes again."""
 
 
 class RemovalCheck(Struct, frozen=True):
@@ -46,33 +41,31 @@ class RemovalCheck(Struct, frozen=True):
     options: SchedulingOptions
     survival: FailureTolerance
     restarts: RestartCheck
-    likely_failures: LikelyFailures | None = None
 
     def run(self, session: Session, nodes: Sequence[str]) -> tuple[DrainSimulation | None, dict[str, KeepReason]]:
         """Return the drain of those `nodes` that can go, which are then deleted, and why the others stay."""
         kept: dict[str, KeepReason] = {}
         while leaving := [name for name in nodes if name not in kept]:
             drained = drain(session, self.options, leaving, one_by_one=True)
-            # Restarts cost the most, so they come after the drains and the failures in all orders.
-            courses, same_courses = tee(chain([drained], self._other_orders(session, drained)))
-            results = chain(map(self._needed_for_pods, courses), map(self._needed_for_restarts, same_courses))
+            orders = self._orders(drained)
+            results = (
+                self._needed_for_pods(course) or self._needed_for_restarts(course, orders)
+                for course in self._in_each_order(drained)
+            )
             if not (needed := next(filter(None, results), None)):
                 _remove(drained.simulator, leaving)
                 return drained, kept
-            kept |= needed
+            kept |= _retreat(session.cluster, leaving, needed) if self.survival.is_required else needed
         return None, kept
 
     def fatal_failure_after(self, drained: DrainSimulation) -> FatalFailure | None:
         """Return a failure that the cluster does not survive after a round of another plan, in any order."""
-        courses = chain([drained], self._other_orders(drained.base_session, drained))
-        return next(filter(None, map(self._fatal_failure, courses)), None)
+        return next(filter(None, map(self._fatal_failure, self._in_each_order(drained))), None)
 
     def _fatal_failure(self, drained: DrainSimulation) -> FatalFailure | None:
         if not self.survival.is_required:
             return None
         with _keeping(drained, ()) as smaller:
-            if self.likely_failures and (failure := self.likely_failures.first_fatal(smaller)):
-                return failure
             return next(self.survival.fatal_failures(smaller), None)
 
     def _node_against(self, failure: FatalFailure, drained: DrainSimulation) -> str:
@@ -90,41 +83,28 @@ class RemovalCheck(Struct, frozen=True):
 
     def cuts(self, drained: DrainSimulation) -> Sequence[Cut]:
         """Return what `run` has left out for a round."""
-        budget = OrderBudget(self.options.orders)
-        self._order_count(drained.base_session, drained, budget)
-        return budget.cuts
+        return () if self.survival.is_required else self._orders(drained).cuts
 
-    def _order_count(self, session: Session, first: DrainSimulation, budget: OrderBudget) -> int:
-        if not can_repeat(session, self.options, first.spec):
-            return 1
-        size = max(len(self.restarts.workloads), len(session.loaded_pods) // 10, 1)
-        return budget.take(
-            "the plan",
-            _ORDERS,
-            size * _CYCLES_PER_WORKLOAD,
-            is_roomy=first.is_roomy,
-            if_cut=max(_RESTARTS_IF_CUT // size, 1),
-        )
+    def _orders(self, first: DrainSimulation) -> PlanOrders:
+        return PlanOrders("the plan", first, self.options, self.restarts)
 
-    def _other_orders(self, session: Session, first: DrainSimulation) -> Iterator[DrainSimulation]:
-        """A real drain, and each rollout after it, moves the gaps that a surge pod needs."""
-        for seed in range(1, self._order_count(session, first, OrderBudget(self.options.orders))):
-            options = replace(self.options, tie_break=TieBreak.RANDOM, seed=seed)
-            yield drain(session, options, first.nodes, one_by_one=True, spec=SimulationSpec(order=EventOrder(seed)))
+    def _in_each_order(self, first: DrainSimulation) -> Iterator[DrainSimulation]:
+        yield first
+        orders = self._orders(first)
+        for order in orders.all if self.survival.is_required else orders.affordable:
+            options = options_for_order(self.options, order)
+            yield drain(first.base_session, options, first.nodes, one_by_one=True, spec=SimulationSpec(order=order))
 
     def _needed_for_pods(self, drained: DrainSimulation) -> dict[str, KeepReason]:
         is_repeat = bool(drained.spec.order.seed)
         if not drained.succeeds or drained.first_failing_node:
             return {drained.first_failing_node or drained.nodes[-1]: _RACING_DRAIN if is_repeat else _STUCK_DRAIN}
         if failure := self._fatal_failure(drained):
-            if self.likely_failures is not None:
-                self.likely_failures.remember(failure)
             return {self._node_against(failure, drained): failure_reason(failure)}
         return {}
 
-    def _needed_for_restarts(self, drained: DrainSimulation) -> dict[str, KeepReason]:
-        if drained.spec.order.seed:
-            self.restarts.roll_out_all(drained.simulator, drained.spec.order)
+    def _needed_for_restarts(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
+        orders.let_time_pass(drained.simulator, drained.spec.order)
         needed: dict[str, KeepReason] = {}
         while len(needed) < len(drained.nodes):
             with _keeping(drained, needed) as smaller:
@@ -144,12 +124,29 @@ class RemovalCheck(Struct, frozen=True):
         return candidates[0]
 
 
+def _retreat(cluster: ClusterState, leaving: Sequence[str], needed: dict[str, KeepReason]) -> dict[str, KeepReason]:
+    """Return the `needed` nodes, and in a large cluster that lacks capacity, some more of their kind."""
+    name, reason = next(iter(needed.items()))
+    if reason.code is KeepReasonCode.DRAIN:
+        return needed
+    kind = pool_and_size(cluster, name)
+    peers = [other for other in reversed(leaving) if other not in needed and pool_and_size(cluster, other) == kind]
+    count = min(int(cluster.nodes.count * _RETREAT) - len(needed), len(peers) // 2)
+    return needed | dict.fromkeys(peers[: max(count, 0)], reason.for_similar_node())
+
+
+def pool_and_size(cluster: ClusterState, name: str) -> Hashable:
+    """Return what nodes of one size and pool have in common."""
+    row = cluster.nodes.row_of[name]
+    # Machines of one type differ slightly in their memory and disks.
+    sizes = tuple(f"{amount:.1e}" for amount in cluster.nodes.allocatable[row].tolist())
+    return sizes, pool_or_instance_type(cluster.nodes.objects[row])
+
+
 def node_kind(cluster: ClusterState, name: str) -> Hashable:
     """Return what nodes of one size, pool and zone have in common."""
-    nodes = cluster.nodes
-    row = nodes.row_of[name]
-    node = nodes.objects[row]
-    return nodes.allocatable[row].tobytes(), pool_or_instance_type(node), zone_from_labels(node.metadata.labels)
+    node = cluster.nodes.objects[cluster.nodes.row_of[name]]
+    return pool_and_size(cluster, name), zone_from_labels(node.metadata.labels)
 
 
 def failure_reason(failure: FatalFailure) -> KeepReason:

@@ -19,7 +19,6 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
-from kschedctl.whatif.node_planning.likely_failures import LikelyFailures
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
 from kschedctl.whatif.node_planning.removal_check import failure_reason, node_kind, restart_reason, without_nodes
@@ -28,7 +27,7 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
 
-_SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
+SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 _PRICE_EPSILON: Final = 1e-9
 _SOLVER_TOLERANCE: Final = 1e-5
 _INITIAL_BATCH_SIZE: Final = 6
@@ -52,7 +51,6 @@ class RemovalSearch:
         most_walks: The maximum number of walks over all rounds.
         observer: Receives progress updates.
         restarts: Knows the restarts that earlier removals broke. No removal may break one of those.
-        likely_failures: If set, the walks try only these failures.
     """
 
     def __init__(
@@ -64,9 +62,7 @@ class RemovalSearch:
         most_walks: int,
         observer: Observer,
         restarts: RestartCheck | None = None,
-        likely_failures: LikelyFailures | None = None,
     ) -> None:
-        self._likely_failures = likely_failures
         self._restarts = restarts
         self._simulator = simulator
         self._session = session = simulator.session
@@ -103,16 +99,10 @@ class RemovalSearch:
             best_removal_set = self._better_removal_set(
                 best_removal_set, self._stabilize(self._remove_in_order(removal_order, cordoned_nodes))
             )
-        is_cut_short = self._likely_failures is not None and not self.has_trials_left
-        may_have_missed_nodes = not best_removal_set and (self._has_skipped_nodes or is_cut_short)
+        may_have_missed_nodes = not best_removal_set and self._has_skipped_nodes
         if may_have_missed_nodes and (removal_order := self._removable_alone(decision_inspector)):
             best_removal_set = self._stabilize(self._remove_in_order(removal_order, ()))
         return self._swap_for_costlier_nodes(best_removal_set)
-
-    def last_nodes(self, decision_inspector: DecisionInspector | None) -> list[str]:
-        """Like `nodes`, but for a plan that is nearly complete: walk only the nodes that could each go alone."""
-        removal_order = self._removable_alone(decision_inspector)
-        return self._remove_in_order(removal_order, ()) if removal_order else []
 
     def _removable_alone(self, decision_inspector: DecisionInspector | None) -> list[str]:
         """Return the nodes that nothing keeps, in the order of removal. The report needs these trials anyway."""
@@ -140,25 +130,13 @@ class RemovalSearch:
         is_needed = not self._has_capacity_without([node_name]) or (
             self._has_bounds and _lacks_capacity(fork, node_name, [node_name], {})
         )
-        tracked_pods = _evict_all_pods(fork, node_name, until_pending=is_needed)
-        pending_pods = [pod for pod in tracked_pods if not pod.placed]
-        fork.explain(pending_pods[:1])
-        returning_pods = [pod for pod in tracked_pods if pod.node == node_name]
-        if pending_pods:
-            names = tuple(pod.name for pod in pending_pods)
-            if (refused := pending_pods[0]).blocked_by_admission:
-                text = f"A new pod of {refused.workload} waits for {refused.waits_for}"
-                return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
-            return no_other_node_reason(pending_pods, node_name, fork.api_state)
-        if returning_pods:
-            return KeepReason(
-                KeepReasonCode.PODS_RETURN, "Its pods tolerate the cordon", tuple(pod.name for pod in returning_pods)
-            )
+        if reason := eviction_reason(fork, node_name, is_needed=is_needed):
+            return reason
         if fatal_failure := self._find_fatal_failure(fork, [node_name]):
             return failure_reason(fatal_failure)
         if restart := self._broken_restart(fork, [node_name]):
             return restart_reason(restart)
-        return _SEARCH_LIMIT_REACHED
+        return SEARCH_LIMIT_REACHED
 
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
@@ -338,8 +316,6 @@ class RemovalSearch:
         if not self._failure_tolerance.is_required:
             return None
         with without_nodes(simulator, removed_nodes) as forked_simulator:
-            if self._likely_failures is not None:
-                return self._likely_failures.first_fatal(forked_simulator)
             # The failure that was fatal last time usually is again.
             previous_failure = self._last_fatal_failure
             if (
@@ -385,6 +361,25 @@ def is_close_to_bound(removed_count: int, remaining_cost: float, lower_bound: fl
         and lower_bound is not None
         and remaining_cost <= lower_bound * (1 + _CLOSE_TO_BOUND)
     )
+
+
+def eviction_reason(fork: Simulator, node_name: str, *, is_needed: bool = False) -> KeepReason | None:
+    """Empty a node, and return why its pods find no other. If it `is_needed` for certain, one pod is enough."""
+    tracked_pods = _evict_all_pods(fork, node_name, until_pending=is_needed)
+    pending_pods = [pod for pod in tracked_pods if not pod.placed]
+    fork.explain(pending_pods[:1])
+    returning_pods = [pod for pod in tracked_pods if pod.node == node_name]
+    if pending_pods:
+        names = tuple(pod.name for pod in pending_pods)
+        if (refused := pending_pods[0]).blocked_by_admission:
+            text = f"A new pod of {refused.workload} waits for {refused.waits_for}"
+            return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
+        return no_other_node_reason(pending_pods, node_name, fork.api_state)
+    if returning_pods:
+        return KeepReason(
+            KeepReasonCode.PODS_RETURN, "Its pods tolerate the cordon", tuple(pod.name for pod in returning_pods)
+        )
+    return None
 
 
 def _lacks_capacity(

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace as replace_change
 from functools import cached_property
 from itertools import chain, compress, takewhile
-from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -30,10 +29,12 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
-from kschedctl.whatif.cuts import Cut, OrderBudget
+from kschedctl.whatif.cuts import Cut
+from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk
+from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.swaps import runs_same_pods
 from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
-from kschedctl.whatif.orders import Attempt, Question, attempts, can_repeat, describe_unscheduled
+from kschedctl.whatif.orders import Attempt, Question, attempts, describe_unscheduled
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
@@ -42,17 +43,12 @@ from kschedctl.workloads.daemon_set import matches_node
 from kschedctl.workloads.uneven_labels import selected_label_keys
 from kschedctl.workloads.workload import is_scaled_to_zero, pod_template
 
-_ORDERS: Final = 12
-_CYCLES_PER_POD: Final = 6
-"""In each order, a pod is moved, rolled out and restarted."""
-_MAX_ROLLED_WORKLOADS: Final = 100
-"""With more, the orders that remain after a cut try only the move."""
-
 
 class PoolProblem(Struct, frozen=True):
     """Why a replacement fails: `pods` without a node, also after the loss of `failed`, or a `restart`.
 
-    `drain_finding` is the id of what refuses a drain, and `scarce` has the resources that the pool lacks.
+    `drain_finding` is the id of what refuses a drain, and `scarce` has the resources that the pool lacks. A problem
+    that only the packing model has found has an `estimate`.
     """
 
     text: str
@@ -61,6 +57,7 @@ class PoolProblem(Struct, frozen=True):
     failed: tuple[str, ...] = ()
     drain_finding: str = ""
     scarce: tuple[str, ...] = ()
+    estimate: EstimatedRisk | None = None
 
 
 class ReplacementCheck:
@@ -83,7 +80,6 @@ class ReplacementCheck:
         self._session = session
         self._options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
         self._problem_by_seed: dict[int, PoolProblem | None] = {}
-        self._budget = OrderBudget(options.orders)
         self._at_bound: dict[Bound, ReplacementCheck] = {}
         self.spec = replace(spec, record_events=False, measures_slack=False)
         if before is not None:
@@ -171,18 +167,24 @@ class ReplacementCheck:
         return self.problem is not None and all(map(self.problem_in, self.other_orders))
 
     @cached_property
+    def _orders(self) -> PlanOrders:
+        options = self._options if self._affected_nodes else replace(self._options, orders=1)
+        return PlanOrders("the move", self.result, options, self._restarts)
+
+    @property
     def other_orders(self) -> list[EventOrder]:
-        """The further orders to try. A real move, and each rollout after it, shifts the gaps that a pod needs."""
-        if not (can_repeat(self._session, self._options, self.spec) and self._affected_nodes):
-            return []
-        size = max(len(self.result.tasks), len(self._session.loaded_pods) // 10, 1)
-        count = self._budget.take("the move", _ORDERS, size * _CYCLES_PER_POD, is_roomy=self.result.is_roomy)
-        return [EventOrder(abs(self._options.seed) + number) for number in range(1, count)]
+        """The further orders to try. A real move shifts the gaps that a pod needs."""
+        return self._orders.affordable if self.cuts else self.all_other_orders
+
+    @property
+    def all_other_orders(self) -> list[EventOrder]:
+        """The further orders for a plan that must survive a loss."""
+        return self._orders.all
 
     @property
     def cuts(self) -> Sequence[Cut]:
-        """What `problem_in_any_order` has left out, once it is read."""
-        return self._budget.cuts
+        """What `problem_in_any_order` leaves out."""
+        return () if len(self._problem_by_seed) == len(self._orders.all) else self._orders.cuts
 
     def move_in(self, order: EventOrder) -> Attempt:
         """Simulate the move in another order."""
@@ -199,8 +201,6 @@ class ReplacementCheck:
             return PoolProblem(attempt.problem)
         if problem := unfinished_move(attempt.result):
             return problem
-        if self.cuts and len(self._restarts.workloads) > _MAX_ROLLED_WORKLOADS:
-            return None if self.move_problem else self.problem
         return self._later_problem(attempt.result, attempt.order)
 
     def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> PoolProblem | None:
@@ -209,7 +209,7 @@ class ReplacementCheck:
                 labels = move.members[0].metadata.labels.items()
                 fork.api_state.fail_domains((key, value) for key, value in labels if value == move.pool)
             if rollout_order is not None:
-                self._restarts.roll_out_all(fork, rollout_order)
+                self._orders.let_time_pass(fork, rollout_order)
             restart = self._restarts.first_broken(fork)
         return None if restart is None else PoolProblem(restart.text, restart=restart)
 

@@ -1,12 +1,12 @@
 """Find how many nodes of each type a pool needs, and rank the types.
 
-Each type first gets an estimate from one order of events. Only the best is then verified in all orders. If it fails
-there, it gets another node and competes again. The search ends when a verified type is ahead of all estimates.
+Each type first gets an estimate, from the packing model or else from one order of events. Only the best is then
+verified in all orders. If it fails there, it gets more nodes and competes again. The search ends when a verified type
+is ahead of all estimates.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable
 from functools import lru_cache, partial
@@ -21,9 +21,13 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.observer import Observer
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.node_planning.bisection import first_passing, last_passing, passing_between
+from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk
 from kschedctl.whatif.node_planning.pool_options import MAX_KEPT_CHECKS, PoolOptions
+from kschedctl.whatif.node_planning.proposed_counts import CountEstimator
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem
 from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -46,7 +50,7 @@ class TypeResult(Struct, frozen=True):
         limit: What fails with this count, or else with one node fewer. None if that was not tried.
         doubt: What a pass depends on. Empty if it is firm.
         is_verified: Whether it was tried in all orders of events. Otherwise, its count is an estimate.
-        is_by_requests: Whether its count is arithmetic, because it has failed at the price of the best type.
+        is_by_requests: Whether its count is from the packing model, so that nothing was simulated.
     """
 
     change: ReplacePool
@@ -69,7 +73,7 @@ class ReplacementSearch:
 
     Attributes:
         keeps_today: Whether `survival` stands for today's safety, which a swap keeps by itself.
-        sizes_every_type: Whether to search for the count of a type that cannot be the best.
+        uses_model: Whether the packing model proposes the counts.
         skipped: The types that were not compared.
         check: Returns the check of a type's name and a count.
     """
@@ -81,9 +85,9 @@ class ReplacementSearch:
         max_cost: float | None = None,
         *,
         keeps_today: bool = False,
-        sizes_every_type: bool = True,
+        uses_model: bool = False,
     ) -> None:
-        self.sizes_every_type = sizes_every_type
+        self.uses_model = uses_model
         self.keeps_today = keeps_today
         self.options = options
         self.survival = survival
@@ -92,6 +96,7 @@ class ReplacementSearch:
         self._max_cost = max_cost
         self._tried: set[tuple[str, int]] = set()
         self._raises = Counter[str]()
+        self._estimators: dict[str, CountEstimator] = {}
         self._overhead = 1.0
         """How many nodes the last type needed for each one that its requests fill. The next type starts from that."""
 
@@ -150,11 +155,7 @@ class ReplacementSearch:
             observer.progress("node types", index, len(candidates))
             is_wanted = len(results) < min_types or self._could_beat(pool_type, results[0], is_guess=only_best)
             if is_wanted and self.trials < max_trials and options.pool.zones_for(pool_type):
-                outpriced = None
-                if results and not self.sizes_every_type:
-                    self._verify_best(results, observer)  # its price may still rise
-                    outpriced = self._outpriced(pool_type, results[0])
-                results.append(outpriced or self._estimate(pool_type))
+                results.append(self._proposed(pool_type) or self._estimate(pool_type))
                 while verifies_all and not results[-1].is_verified:
                     results[-1] = self._verify(results[-1])
                 results.sort(key=self._rank)
@@ -180,7 +181,7 @@ class ReplacementSearch:
         if problem_with(len(options.members)):
             return None
         lowest = min(self.min_count(options.types.get("")), len(options.members))
-        count = _last_passing(problem_with, len(options.members), lowest)
+        count = last_passing(problem_with, len(options.members), lowest)
         return self._result("", count, problem_with(count - 1) if count > lowest else None, in_all_orders=True)
 
     def _could_beat(self, pool_type: PoolType, best: TypeResult, *, is_guess: bool) -> bool:
@@ -190,25 +191,49 @@ class ReplacementSearch:
         is_cheaper = self.options.expense(pool_type, count) < self.options.expense(best.pool_type, best.count)
         return is_cheaper and not self.options.changes_architecture(pool_type)
 
-    def _outpriced(self, pool_type: PoolType, best: TypeResult) -> TypeResult | None:
-        """Size a type by requests if it fails with as many nodes as the price of the `best` one buys."""
-        options = self.options
-        if not best.fits or best.doubt or options.is_too_small(pool_type):
+    def _proposed(self, pool_type: PoolType) -> TypeResult | None:
+        """Find the fewest nodes in the model. Return None if only a simulation can tell what is wrong."""
+        if not (self.uses_model and pool_type.name):
             return None
-        counts = range(1, options.max_count(pool_type) + 1)
-        budget = options.expense(best.pool_type, best.count)
-        affordable = bisect_right(counts, budget, key=partial(options.expense, pool_type))
-        if affordable == len(counts):
+        self._estimators[pool_type.name] = CountEstimator(self.options, pool_type, self.survival)
+        risk_with = partial(self._risk, pool_type, FEW_ORDERS)
+        lowest = self.min_count(pool_type)
+        start = self._first_guess(pool_type, self._overhead)
+        if (count := first_passing(risk_with, start, self._most_to_try(pool_type, start))) is None:
             return None
-        if (
-            affordable >= options.least_count(pool_type)
-            and not self.check(pool_type.name, affordable).low.capacity_problem
-        ):
-            return None
-        count = max(affordable + 1, self._first_guess(pool_type, max(self._overhead, 1)))
-        return replace(self._assumed_to_fit(pool_type, count, None), is_by_requests=True)
+        if count == start:
+            count = last_passing(risk_with, start, lowest)
+        if count > lowest:
+            self._overhead = count / max(self.options.count_by_requests(pool_type), 1)
+        return self._from_model(pool_type, count, risk_with(count - 1) if count > lowest else None)
 
-    def _estimate(self, pool_type: PoolType) -> TypeResult:
+    def _risk(self, pool_type: PoolType, orders: int, count: int) -> EstimatedRisk | None:
+        risk = self._estimators[pool_type.name].risk(count, orders)
+        is_swap = self.keeps_today and self.options.is_swap(pool_type.name, count)
+        return None if risk and is_swap and risk.event is not DisruptionKind.DRAIN else risk
+
+    def _from_model(self, pool_type: PoolType, count: int, risk: EstimatedRisk | None) -> TypeResult:
+        limit = risk and PoolProblem(risk.text, estimate=risk)
+        return replace(self._assumed_to_fit(pool_type, count, limit), is_by_requests=True)
+
+    def _with_margin(self, proposed: TypeResult) -> TypeResult:
+        """Raise a proposal until it passes many orders. The simulation may lower one that the model is sure of."""
+        pool_type = proposed.pool_type
+        risk_with = partial(self._risk, pool_type, MANY_ORDERS)
+        count = (
+            first_passing(risk_with, proposed.count, self._most_to_try(pool_type, proposed.count)) or proposed.count
+        )
+        risk = risk_with(count - 1) if count > self.min_count(pool_type) else None
+        if count > proposed.count:
+            return self._from_model(pool_type, count, risk)
+        if risk and risk.needs_bad_luck:
+            return replace(self._from_model(pool_type, count, risk), is_by_requests=False)
+        return self._estimate(pool_type, count)
+
+    def _most_to_try(self, pool_type: PoolType, start: int) -> int:
+        return min(2 * start + self.min_count(pool_type), self.options.max_count(pool_type))
+
+    def _estimate(self, pool_type: PoolType, proposed_count: int | None = None) -> TypeResult:
         """Find the fewest nodes that leave no doubt in one order. Few types need the general search for that."""
         options = self.options
         check = partial(self.check, pool_type.name)
@@ -222,15 +247,17 @@ class ReplacementSearch:
 
         lowest = self.min_count(pool_type)
         start = self._first_guess(pool_type, self._overhead)
-        if self.survival.is_required and options.is_present(pool_type):
+        if proposed_count is not None:
+            start = proposed_count
+        elif self.survival.is_required and options.is_present(pool_type):
             start = min(len(options.members), options.max_count(pool_type))
         elif self.keeps_today and options.is_swap(pool_type.name, start):
             start = len(options.members)
-        count = _first_passing(problem_with, start, min(2 * start + lowest, options.max_count(pool_type)))
+        count = first_passing(problem_with, start, self._most_to_try(pool_type, start))
         if count is not None and check(count).low.replacement.is_beyond_help:
             return self._result(pool_type.name, count, None, in_all_orders=False)
         if count == start:
-            count = _last_passing(problem_with, start, lowest)
+            count = last_passing(problem_with, start, lowest)
         if count is None or check(count).low.replacement.drain_problem or check(count).low.replacement.doubt:
             return self.fewest_nodes(pool_type.name, in_all_orders=False)
         if count > lowest:
@@ -238,8 +265,11 @@ class ReplacementSearch:
         return self._assumed_to_fit(pool_type, count, problem_with(count - 1) if count > lowest else None)
 
     def _verify(self, estimate: TypeResult) -> TypeResult:
-        """Return the verified result of a type, or a higher estimate."""
+        """Return the verified result of a type, or a better estimate."""
         pool_type = estimate.pool_type
+        if estimate.is_by_requests:
+            needs_margin = self.survival.is_required
+            return self._with_margin(estimate) if needs_margin else self._estimate(pool_type, estimate.count)
         if (problem := _any_doubt(self.check(pool_type.name, estimate.count))) is None:
             return self._result(pool_type.name, estimate.count, estimate.limit, in_all_orders=True)
         self._raises[pool_type.name] += 1
@@ -264,11 +294,11 @@ class ReplacementSearch:
         count = _enough_nodes(move_problem, self._first_guess(pool_type), highest)
         limit = None
         if move_problem(count) is None:
-            count = _bisect(move_problem, lowest - 1, count)
+            count = passing_between(move_problem, lowest - 1, count)
             # Beyond a spare node for each busy one and two for each zone, it is not the count that is wrong.
             highest = min(highest, 2 * max(count, len(self.options.members)) + 2 * lowest)
             for find_problem in _IN_ALL_ORDERS if in_all_orders else _IN_ONE_ORDER:
-                if (enough := _first_passing(partial(problem_with, find_problem), count, highest)) is None:
+                if (enough := first_passing(partial(problem_with, find_problem), count, highest)) is None:
                     break
                 count = enough
                 limit = problem_with(find_problem, count - 1) if count > lowest else None
@@ -298,6 +328,8 @@ class ReplacementSearch:
         count = change.count or 0
         if pool_type.price is not None:
             return round(pool_type.price * count, 6)
+        if change.node_type and all(other.price is None for other in self.options.catalog):
+            return None
         moves = self.options.check(change.node_type, count).result.api_state.pool_moves
         return self.options.cost_of(next(move for move in moves if move.pool == change.pool).nodes)
 
@@ -368,36 +400,3 @@ def _enough_nodes(problem_with: Callable[[int], PoolProblem | None], count: int,
             return best_count
         count = min(2 * count, highest)
     return count
-
-
-def _first_passing(problem_with: Callable[[int], PoolProblem | None], count: int, highest: int) -> int | None:
-    """Return the lowest count from `count` on that passes, which is usually close."""
-    failing = count - 1
-    step = 1
-    while problem_with(count):
-        if count >= highest:
-            return None
-        failing = count
-        count = min(count + step, highest)
-        step *= 2
-    return _bisect(problem_with, failing, count)
-
-
-def _last_passing(problem_with: Callable[[int], PoolProblem | None], passing: int, lowest: int) -> int:
-    """Return the lowest count up to `passing` that passes, which is usually close."""
-    step = 1
-    while (count := max(passing - step, lowest)) < passing:
-        if problem_with(count):
-            return _bisect(problem_with, count, passing)
-        passing = count
-        step *= 2
-    return passing
-
-
-def _bisect(problem_with: Callable[[int], PoolProblem | None], failing: int, passing: int) -> int:
-    while passing - failing > 1:
-        if problem_with(middle := (failing + passing) // 2):
-            failing = middle
-        else:
-            passing = middle
-    return passing

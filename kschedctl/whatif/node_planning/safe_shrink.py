@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,7 +14,6 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.node_planning.consolidation import (
-    MAX_NODES_FOR_ALL_LOSSES,
     ConsolidationRequirements,
     ConsolidationResult,
 )
@@ -32,24 +30,6 @@ from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import PresentLosses, RestartCheck
 from kschedctl.workloads.workload import WorkloadKey
-
-_ORDERS_DIVISOR: Final = 10
-"""A search that starts from the bare minimum needs only a fraction of the removal orders."""
-
-
-def safe_requirements(
-    requirements: ConsolidationRequirements, tolerance: FailureTolerance, minimum: ConsolidationResult
-) -> ConsolidationRequirements:
-    """Add a tolerance to the requirements of the bare `minimum`. Among many nodes, the safe plan is close to that."""
-    requirements = replace(requirements, survival=tolerance)
-    if len(minimum.simulation.api_state.nodes) <= MAX_NODES_FOR_ALL_LOSSES:
-        return requirements
-    return replace(
-        requirements,
-        first_round=[removal.node.name for removal in minimum.removals],
-        max_removal_orders=max(requirements.max_removal_orders // _ORDERS_DIVISOR, 1),
-        max_orders_for_first_node=requirements.max_removal_orders,
-    )
 
 
 def overfull_pools(losses: PresentLosses) -> dict[str, set[WorkloadKey]]:

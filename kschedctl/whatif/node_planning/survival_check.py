@@ -60,13 +60,11 @@ class SurvivalCheck:
         replacement = self.replacement
         if self.problem or not self._survival.is_required:
             return self.problem or replacement.problem_in_any_order
-        # A failure is cheaper to try than the restarts, and more often fatal.
-        attempts = []
-        for attempt in map(replacement.move_in, replacement.other_orders):
-            if attempt.result is not None and (problem := self._capacity_problem_of(attempt.result)):
+        for attempt in map(replacement.move_in, replacement.all_other_orders):
+            problem = attempt.result and self._capacity_problem_of(attempt.result)
+            if problem := problem or replacement.problem_in(attempt.order, attempt):
                 return problem
-            attempts.append(attempt)
-        return next(filter(None, (replacement.problem_in(attempt.order, attempt) for attempt in attempts)), None)
+        return None
 
     @property
     def failure_after_swap(self) -> PoolProblem | None:

@@ -83,6 +83,7 @@ class KeepReason(Struct, frozen=True):
         pods: The pods involved.
         inspection: What `inspect` returned for the first of them.
         own_nodes: The other nodes that this pod is meant for. Only their rejections explain why it stays.
+        is_tried: False if the code is that of another node of the same pool, size and zone.
     """
 
     code: KeepReasonCode
@@ -90,6 +91,12 @@ class KeepReason(Struct, frozen=True):
     pods: tuple[str, ...] = ()
     inspection: Any = None
     own_nodes: frozenset[str] = frozenset()
+    is_tried: bool = True
+
+    def for_similar_node(self) -> KeepReason:
+        """Return the reason of a node for which this one stands."""
+        text = "A similar node of its pool is needed, so it was not tried"
+        return KeepReason(self.code, self.text if self.code is KeepReasonCode.SEARCH_LIMIT else text, is_tried=False)
 
 
 def no_other_node_reason(pending: Sequence[TrackedPod], node: str, api_state: ApiState) -> KeepReason:

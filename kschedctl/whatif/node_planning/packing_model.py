@@ -1,0 +1,262 @@
+"""A rough copy of a cluster in a few arrays, which moves pods in many orders of events at once.
+
+It knows requests, node constraints, priorities in the queue, spreading among a workload's replicas, and the default
+scores. It ignores other pod affinity, preemption, devices and attach limits, so its results are only estimates.
+Shapes use S for orders, P for pods, N for nodes, Z for zones and R for resources.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from copy import copy
+from math import log
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec import json
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.simulation.session import Session, as_unbound
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.pool_nodes import zone_of
+from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
+from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
+from kschedctl.whatif.node_planning.node_fit import (
+    free_capacity_per_node,
+    is_one_per_node,
+    request_matrix,
+    usable_nodes,
+)
+
+NO_NODE: Final = -1
+_UNLIMITED: Final = 1e9
+_SCORE_STEP: Final = 0.01
+"""Scores are whole numbers up to 100, so nodes that differ by less are tied."""
+_SPREAD_WEIGHT: Final = 2
+_DEFAULT_SKEWS: Final = 6
+"""What the maxSkew of the system's default constraints adds to each node's raw spreading score."""
+
+
+class _Spreading(NamedTuple):
+    """How a pod keeps away from the other replicas of its workload: by filters, and then by scores."""
+
+    max_per_node: float
+    max_zone_skew: float
+    node_weight: float
+    zone_weight: float
+    base_score: float
+
+
+class PackingModel:
+    """The nodes of a settled cluster, and the pods that a drain would move. A workload's pods are adjacent.
+
+    Attributes:
+        workloads: The workloads that have such pods.
+        pods: Their pods.
+        workload: int64 (P,), each pod's index in `workloads`.
+        host: int64 (P,), the row of its node.
+        request: float64 (R, P). The first resources are cpu and memory.
+        usable: bool (P, N), the nodes that it could use if they were empty.
+        is_present: bool (N,), the nodes that exist today, and so not the `absent` ones.
+    """
+
+    def __init__(self, simulator: Simulator, absent: Collection[str] = ()) -> None:
+        simulator.sync()
+        cluster = simulator.session.cluster
+        nodes = cluster.nodes
+        records = (pod for pods in movable_pods(cluster)[0] for pod in pods)
+        by_workload = group_pairs((simulator.api_state.workload_of(pod.pod), pod) for pod in records)
+        self.workloads = sorted(by_workload)
+        self.pods = [pod for key in self.workloads for pod in sorted(by_workload[key], key=lambda pod: pod.name)]
+        self.replicas = np.array([len(by_workload[key]) for key in self.workloads], np.int64)
+        self.first_replica = self.replicas.cumsum() - self.replicas
+        self.workload = np.repeat(np.arange(len(self.workloads)), self.replicas)
+        self.host = cluster.pods.node[[pod.id for pod in self.pods]].astype(np.int64)
+        self.priority = np.array([pod.priority for pod in self.pods], np.int64)
+        self.usable = _usable_by_pod(simulator.session, self.pods)
+
+        requests = request_matrix(cluster, self.pods)
+        columns = list(dict.fromkeys([CPU, MEMORY, *np.flatnonzero(requests.any(axis=0)).tolist()]))
+        self.resources = [[*cluster.resources.names, PODS][column] for column in columns]
+        self.request = requests.T[columns]
+        self.free = free_capacity_per_node(cluster).T[columns].clip(0)
+        self.size = nodes.allocatable.T[[CPU, MEMORY]].clip(1).astype(float)
+
+        self.names = list(nodes.names)
+        self.row_of = dict(nodes.row_of)
+        self.is_present = cluster.present.mask & ~np.isin(self.names, list(absent))
+        self.zones, self.zone = np.unique([zone_of(node) for node in nodes.objects], return_inverse=True)
+        samples = {pod.pod_class.index: pod for pod in self.pods}
+        rules = {index: _spreading(pod, len(self.names), len(self.zones)) for index, pod in samples.items()}
+        rules_by_pod = np.array([rules[pod.pod_class.index] for pod in self.pods], float)
+        self.spreading = rules_by_pod.reshape(len(self.pods), len(_Spreading._fields)).T
+
+    def with_copies(self, rows: Sequence[int]) -> PackingModel:
+        """Return a model that ends with a copy of each of some nodes without movable pods."""
+        larger = copy(self)
+        all_rows = [*range(len(self.names)), *rows]
+        larger.names = [self.names[row] for row in all_rows]
+        larger.free = self.free.take(all_rows, axis=1)
+        larger.size = self.size.take(all_rows, axis=1)
+        larger.usable = self.usable.take(all_rows, axis=1)
+        larger.zone = self.zone[all_rows]
+        larger.is_present = self.is_present[all_rows]
+        return larger
+
+
+class Packing:
+    """Where the pods of a `model` are, in each of several orders. A change returns a copy.
+
+    Attributes:
+        host: int32 (S, P), the row of each pod's node, or `NO_NODE`.
+        free: float64 (R, S, N).
+        is_open: bool (S, N), the nodes that take pods.
+    """
+
+    def __init__(self, model: PackingModel, orders: int) -> None:
+        self.model = model
+        self.host = np.tile(model.host.astype(np.int32), (orders, 1))
+        self.free = np.repeat(model.free[:, None], orders, axis=1)
+        self.is_open = np.tile(model.is_present, (orders, 1))
+        self._in_zone = np.eye(len(model.zones))[model.zone]
+        self._arrival = np.random.default_rng(0).random(self.host.shape, np.float32)
+        # As in the simulation, a workload's pods arrive together in every other order.
+        self._arrival[1::2] = self._arrival[1::2, model.first_replica[model.workload]]
+        self._tie_break = np.random.default_rng(1).random(self.is_open.shape) * _SCORE_STEP
+
+    def drained(self, rows: Sequence[int], new_rows: Sequence[int] = ()) -> Packing:
+        """Start some nodes, cordon the `rows`, and drain them one at a time."""
+        after = self._copy()
+        after.is_open[:, list(new_rows)] = True
+        after.is_open[:, list(rows)] = False
+        turn = np.zeros(len(self.model.names), np.int64)
+        turn[list(rows)] = np.arange(1, len(rows) + 1)
+        orders, pods = turn[self.host].nonzero()
+        after._schedule(orders, pods, turn[self.host[orders, pods]])
+        return after
+
+    def after_loss(self, is_lost: Mask) -> Packing:
+        """Lose some nodes at once, bool (S, N)."""
+        after = self._copy()
+        after.is_open &= ~is_lost
+        orders, pods = (np.take_along_axis(is_lost, self.host, axis=1) & (self.host != NO_NODE)).nonzero()
+        after.host[orders, pods] = NO_NODE
+        after._schedule(orders, pods, np.zeros_like(pods))
+        return after
+
+    def without_pods(self, is_deleted: Mask) -> Packing:
+        """Delete some pods, bool (P,)."""
+        after = self._copy()
+        orders, pods = (is_deleted & (self.host != NO_NODE)).nonzero()
+        for free, request in zip(after.free, self.model.request, strict=True):
+            np.add.at(free, (orders, self.host[orders, pods]), request[pods])
+        after.host[:, is_deleted] = NO_NODE
+        return after
+
+    def choices(self, pod: int) -> Floats:
+        """Count the nodes with room for a pod in each order. With a hard zone constraint, the fullest zone counts."""
+        usable = self.model.usable[pod] & self.is_open
+        fits = usable & (self.free >= self.model.request[:, pod, None, None]).all(axis=0)
+        if _Spreading(*self.model.spreading[:, pod]).max_zone_skew == _UNLIMITED:
+            return np.asarray(fits.sum(axis=1), float)
+        return np.asarray(self._least_in_a_zone(fits @ self._in_zone, usable))
+
+    def limit_name(self, order: int, pod: int) -> str:
+        """Name what most of a pod's nodes lack for it."""
+        rows = self.model.usable[pod] & self.is_open[order]
+        counts = (self.free[:, order, rows] < self.model.request[:, pod, None]).sum(axis=1)
+        resource = self.model.resources[counts.argmax()] if counts.any() else "suitable nodes"
+        return "pod limit" if resource == PODS else resource
+
+    def _copy(self) -> Packing:
+        other = copy(self)
+        other.host = self.host.copy()
+        other.free = self.free.copy()
+        other.is_open = self.is_open.copy()
+        return other
+
+    def _schedule(self, orders: Ints, pods: Ints, turns: Ints) -> None:
+        """Schedule each pod in its order. The first pods of all orders go in one step, then the second ones."""
+        pods = pods[np.lexsort((self._arrival[orders, pods], -self.model.priority[pods], turns, orders))]
+        counts = np.bincount(orders, minlength=len(self.host))
+        starts = counts.cumsum() - counts
+        for step in range(counts.max()):
+            self._place(pods.take(starts + step, mode="clip"), step < counts)
+
+    def _place(self, pods: Ints, is_active: Mask) -> None:
+        """Move one pod of each active order to its best node."""
+        model = self.model
+        self.host[is_active, pods[is_active]] = NO_NODE
+        max_per_node, max_zone_skew, node_weight, zone_weight, base_score = model.spreading[:, pods, None]
+        per_node = self._replicas_per_node(pods)
+        per_zone = per_node @ self._in_zone
+        usable = model.usable[pods] & self.is_open
+        keeps_skew = per_zone < self._least_in_a_zone(per_zone, usable)[:, None] + max_zone_skew
+        left = self.free - model.request[:, pods, None]
+        fits = usable & (left >= 0).all(axis=0) & (per_node < max_per_node) & keeps_skew[:, model.zone]
+
+        # LeastAllocated and BalancedAllocation add up to the smaller free share, apart from a constant.
+        score = np.minimum(left[0] / model.size[0], left[1] / model.size[1]) + self._tie_break
+        crowding = (per_node * node_weight + (per_zone * zone_weight)[:, model.zone]) * fits
+        score -= crowding * (_SPREAD_WEIGHT / np.maximum(crowding.max(axis=1, keepdims=True) + base_score, 1))
+        orders = (is_active & fits.any(axis=1)).nonzero()[0]
+        rows = np.where(fits, score, -np.inf).argmax(axis=1)[orders]
+        self.host[orders, pods[orders]] = rows
+        self.free[:, orders, rows] = left[:, orders, rows]
+
+    def _replicas_per_node(self, pods: Ints) -> Floats:
+        """Count the replicas of one pod's workload in each order, (S, N)."""
+        model = self.model
+        workloads = model.workload[pods]
+        sizes = model.replicas[workloads]
+        orders = np.arange(len(pods)).repeat(sizes)
+        offsets = model.first_replica[workloads] - (sizes.cumsum() - sizes)
+        hosts = self.host[orders, np.arange(len(orders)) + offsets[orders]]
+        cells = (orders * len(model.names) + hosts)[hosts != NO_NODE]
+        return np.bincount(cells, minlength=self.is_open.size).reshape(self.is_open.shape).astype(float)
+
+    def _least_in_a_zone(self, by_zone: Floats, usable: Mask) -> Floats:
+        least: Floats = np.where(usable @ self._in_zone, by_zone, _UNLIMITED).min(axis=1)
+        return least
+
+
+def _usable_by_pod(session: Session, pods: Sequence[PodRecord]) -> Mask:
+    """Run the filters once for all pods that ask the same of a node."""
+    usable = np.zeros((len(pods), session.cluster.nodes.count), bool)
+    for indexes in group_pairs((_node_constraints(pod), index) for index, pod in enumerate(pods)).values():
+        usable[indexes] = usable_nodes(session, as_unbound(pods[indexes[0]]))[0]
+    return usable
+
+
+def _node_constraints(pod: PodRecord) -> bytes:
+    spec = pod.pod.spec
+    claims = [(pod.namespace, name) for name in spec.claim_names]
+    affinity = spec.affinity and spec.affinity.node_affinity
+    spread_keys = list(_hard_skews(spec))
+    return json.encode((spec.scheduler_name, spec.node_selector, affinity, spec.tolerations, claims, spread_keys))
+
+
+def _hard_skews(spec: PodSpec) -> dict[str, int]:
+    constraints = spec.topology_spread_constraints
+    return {rule.topology_key: rule.max_skew for rule in constraints if rule.when_unsatisfiable == DO_NOT_SCHEDULE}
+
+
+def _spreading(pod: PodRecord, node_count: int, zone_count: int) -> _Spreading:
+    spec = pod.pod.spec
+    skews = _hard_skews(spec) | {term.topology_key: 1 for term in spec.anti_affinity.required}
+    keys = {rule.topology_key for rule in spec.topology_spread_constraints}
+    keys |= {term.pod_affinity_term.topology_key for term in spec.anti_affinity.preferred}
+    prefers_other_zones = not keys or not (keys - skews.keys()).isdisjoint(ZONE_KEYS)
+    return _Spreading(
+        max_per_node=1 if is_one_per_node(pod) else _UNLIMITED,
+        max_zone_skew=min(skews.get(key, _UNLIMITED) for key in ZONE_KEYS),
+        node_weight=log(node_count + 2) if not keys or HOSTNAME in keys else 0,
+        zone_weight=log(zone_count + 2) if prefers_other_zones else 0,
+        base_score=0 if keys else _DEFAULT_SKEWS,
+    )

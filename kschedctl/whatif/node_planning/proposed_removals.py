@@ -1,0 +1,197 @@
+"""Choose the nodes to remove in the packing model, and let the simulation verify and correct that choice."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
+from functools import cache, partial
+from typing import Final
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.observer import Observer
+from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+from kschedctl.whatif.node_planning.bisection import first_passing, passing_between
+from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk, RiskEstimator
+from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.removal_check import (
+    RemovalCheck,
+    failure_reason,
+    node_kind,
+    pool_and_size,
+    without_nodes,
+)
+from kschedctl.whatif.node_planning.removal_search import SEARCH_LIMIT_REACHED, eviction_reason
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+
+_LOSSES_FOR_A_REASON: Final = 3
+_WORTH_A_TRIAL: Final = 0.02
+"""The share of the remaining cost that further nodes must save to justify another verification."""
+_SHARED_REASONS: Final = (KeepReasonCode.FAILURE, KeepReasonCode.RESTART)
+"""These come from the capacity that is left, and not from the pods of one node."""
+
+
+class RemovalProposal:
+    """The nodes that can go in the model.
+
+    Args:
+        today: The settled cluster.
+        prices: The price of each node that may be removed.
+        tolerance: The node losses that the remaining cluster must survive.
+
+    Attributes:
+        candidates: The nodes with a price, in the order of preference.
+        stuck: Those that the model cannot empty even if all others stay.
+        risk: Returns what seems to fail without some nodes, in a number of orders.
+    """
+
+    def __init__(self, today: Simulator, prices: Mapping[str, float], tolerance: FailureTolerance) -> None:
+        self.today = today
+        self.prices = prices
+        self.scale_down_rules = ScaleDownRules(today.api_state)
+        self._model = model = PackingModel(today)
+        self._needs_margin = tolerance.is_required
+        self._pod_counts = Counter(model.names[row] for row in model.host.tolist())
+        self.risk = cache(RiskEstimator(today, model, tolerance).risk)
+        self.candidates = sorted(prices, key=lambda name: (self._pod_counts[name], name))
+        packing = Packing(model, 1)
+        self.stuck = {name for name in prices if NO_NODE in packing.drained([model.row_of[name]]).host}
+
+    def nodes(self) -> list[str]:
+        """Remove as many nodes of each pool and size as pass, starting with the highest price per cpu."""
+        model = self._model
+        cluster = self.today.session.cluster
+        movable = (name for name in self.candidates if name not in self.stuck)
+        kinds = list(
+            group_pairs(((pool_and_size(cluster, name), self.prices[name]), name) for name in movable).values()
+        )
+        kinds.sort(key=lambda names: -self.prices[names[0]] / model.size[0, model.row_of[names[0]]])
+        chosen: list[str] = []
+        for names in kinds:
+            while order := self._largest_zone_first(names, chosen):
+                count = self._removable_count(order, chosen)
+                chosen += order[:count]
+                # The next node may fail only because its zone has no more to spare.
+                full_zones = set(map(self._zone_of, order[count : count + 1]))
+                names = [name for name in order[count:] if self._zone_of(name) not in full_zones]
+        return chosen
+
+    def _removable_count(self, order: Sequence[str], chosen: Sequence[str]) -> int:
+        def risk_with(orders: int, kept: int) -> EstimatedRisk | None:
+            return self.risk((*chosen, *order[: len(order) - kept]), orders) if kept < len(order) else None
+
+        orders = MANY_ORDERS if self._needs_margin else FEW_ORDERS
+        if risk_with(FEW_ORDERS, len(order) - 1) or risk_with(orders, len(order) - 1):
+            return 0  # which is the usual result after the first kind
+        kept = passing_between(partial(risk_with, FEW_ORDERS), -1, len(order) - 1)
+        return len(order) - (first_passing(partial(risk_with, orders), kept, len(order) - 1) or 0)
+
+    def _largest_zone_first(self, names: Sequence[str], chosen: Sequence[str]) -> list[str]:
+        """Order some nodes, empty ones first. Topology spread needs capacity in every zone."""
+        cluster = self.today.session.cluster
+        sizes = Counter(node_kind(cluster, name) for name in self._model.names if name not in chosen)
+        ranks = {}
+        for name in names:
+            kind = node_kind(cluster, name)
+            ranks[name] = (self._pod_counts[name] > 0, -sizes[kind])
+            sizes[kind] -= 1
+        order: list[str] = []
+        for name in sorted(names, key=ranks.__getitem__):
+            if self.scale_down_rules.keeps_minimum_sizes(name, [*chosen, *order]):
+                order.append(name)
+        return order
+
+    def _zone_of(self, name: str) -> int:
+        return int(self._model.zone[self._model.row_of[name]])
+
+
+class VerifiedRemovals:
+    """Verifies a `proposal` as one round, since a second would rely on where the first has put its pods.
+
+    Attributes:
+        drained: The verified drain, if any node can go.
+        reasons: Why the other candidates stay, apart from those at the minimum size of their pool.
+        trials: The number of plans that were verified.
+    """
+
+    def __init__(
+        self, session: Session, proposal: RemovalProposal, check: RemovalCheck, inspector: DecisionInspector | None
+    ) -> None:
+        self._session = session
+        self._proposal = proposal
+        self._check = check
+        self._inspector = inspector
+        self._rejected: dict[str, KeepReason] = {}
+        self.drained: DrainSimulation | None = None
+        self.reasons: dict[str, KeepReason] = {}
+        self.trials = 0
+
+    @property
+    def _removed(self) -> Sequence[str]:
+        return self.drained.nodes if self.drained else ()
+
+    def run(self, max_trials: int, observer: Observer) -> None:
+        """Verify the proposal, and add the nodes that the simulation shows the model to be wrong about."""
+        further_nodes = self._proposal.nodes()
+        while True:
+            observer.progress("plans verified", self.trials, max_trials)
+            self.trials += 1
+            drained, rejected = self._check.run(self._session, [*self._removed, *further_nodes])
+            self._rejected |= rejected
+            if drained and self._price_of(drained.nodes) >= self._price_of(self._removed):
+                self.drained = drained
+            else:
+                self._rejected |= {name: reason for name in further_nodes for reason in rejected.values()}
+            further_nodes = self._explain_kept_nodes()
+            open_nodes = [name for name, reason in self.reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]
+            saves_little = self._price_of(open_nodes) < _WORTH_A_TRIAL * self._price_of(list(self.reasons))
+            if not further_nodes or self.trials >= max_trials or (self.drained and saves_little):
+                return
+
+    def _price_of(self, names: Sequence[str]) -> float:
+        return round(sum(self._proposal.prices[name] for name in names), 9)
+
+    def _explain_kept_nodes(self) -> list[str]:
+        """Find the `reasons`, and return a node of each pool, size and zone that nothing is known to keep."""
+        proposal = self._proposal
+        removed = list(self._removed)
+        shared: dict[Hashable, KeepReason] = {}
+        self.reasons = {}
+        for name in sorted(proposal.candidates, key=lambda name: name not in self._rejected):
+            if name in removed:
+                continue
+            kind = node_kind(self._session.cluster, name), name in proposal.stuck
+            if name in self._rejected:
+                reason = self._rejected[name]
+            elif kind in shared:
+                reason = shared[kind].for_similar_node()
+            elif proposal.scale_down_rules.keeps_minimum_sizes(name, removed):
+                reason = self._reason_to_keep(name)
+            else:
+                reason = SEARCH_LIMIT_REACHED.for_similar_node()
+            self.reasons[name] = reason
+            if reason is SEARCH_LIMIT_REACHED:
+                removed.append(name)
+            if reason is SEARCH_LIMIT_REACHED or reason.code in _SHARED_REASONS:
+                shared.setdefault(kind, reason)
+        return removed[len(self._removed) :]
+
+    def _reason_to_keep(self, name: str) -> KeepReason:
+        """Prefer a simulated reason. One that the model finds only in some orders counts without a simulation."""
+        with (self.drained.simulator if self.drained else self._proposal.today).fork() as fork:
+            fork.reporting = ReportingOptions(self._inspector)
+            if reason := eviction_reason(fork, name):
+                return reason
+            if (risk := self._proposal.risk((*self._removed, name), MANY_ORDERS)) is None:
+                return SEARCH_LIMIT_REACHED
+            with without_nodes(fork, [name]) as smaller:
+                for node in risk.lost_nodes[:_LOSSES_FOR_A_REASON]:
+                    if failure := self._check.survival.fatal_again(FatalFailure((node,), (), nodes=(node,)), smaller):
+                        return failure_reason(failure)
+        if risk.needs_bad_luck:
+            return KeepReason(KeepReasonCode.FAILURE, f"Without it, {risk.text}")
+        return SEARCH_LIMIT_REACHED
