@@ -11,16 +11,19 @@ from typing import cast
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
+from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
+from kschedctl.objects.template_digest import canonical_spec
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.operator_updates import earlier_pods
 from kschedctl.sources.embedded_template import running_pods
@@ -86,6 +89,11 @@ class Impact:
         return workload_changes
 
     @cached_property
+    def added(self) -> set[WorkloadKey]:
+        """The workloads that did not exist before."""
+        return {change.workload for change in self.workloads if change.before is None}
+
+    @cached_property
     def pools(self) -> dict[str, tuple[PoolTotals, PoolTotals]]:
         """The usage of each node pool that changes. Nodes without a pool label are under the empty name."""
         before = _pool_usage(self.before)
@@ -99,8 +107,12 @@ class Impact:
     @cached_property
     def may_need_more(self) -> bool:
         """Whether pods may be harder to place: false if the change only restarts, shrinks or deletes workloads."""
-        has_other_nodes = self.before.api_state.nodes != self.after.api_state.nodes
-        return any(self._with_new_needs(operator.gt)) or bool(self.other_objects) or has_other_nodes
+        return any(self._with_new_needs(operator.gt)) or bool(self.other_objects) or self.has_other_nodes
+
+    @cached_property
+    def has_other_nodes(self) -> bool:
+        """Whether nodes are added, removed or edited."""
+        return self.before.api_state.nodes != self.after.api_state.nodes
 
     @cached_property
     def retried(self) -> set[WorkloadKey]:
@@ -216,14 +228,23 @@ def _template_differs(old_objects: Sequence[Pod | Workload], new_objects: Sequen
 
 
 def _constraints(obj: Pod | Workload) -> object:
-    """Return what decides on which nodes a pod can run, other than its requests."""
+    """Return what decides on which nodes a pod can run, other than its requests, with the API server's defaults."""
     template = obj if isinstance(obj, Pod) else pod_template(obj)
-    spec = template.spec
-    claim_sources = [(volume.persistent_volume_claim, volume.ephemeral) for volume in spec.volumes]
+    spec = default_pod_spec(without_manifest(template.spec))
+    placement = PodSpec(
+        node_name=spec.node_name,
+        node_selector=spec.node_selector,
+        affinity=spec.affinity,
+        tolerations=spec.tolerations,
+        topology_spread_constraints=spec.topology_spread_constraints,
+        priority_class_name=spec.priority_class_name,
+        scheduler_name=spec.scheduler_name,
+        runtime_class_name=spec.runtime_class_name,
+        resource_claims=spec.resource_claims,
+        volumes=tuple(volume for volume in spec.volumes if volume.persistent_volume_claim or volume.ephemeral),
+    )
     return (
-        (spec.node_selector, spec.affinity, spec.tolerations, spec.topology_spread_constraints, spec.node_name),
-        (spec.priority_class_name, spec.scheduler_name, spec.runtime_class_name, spec.resource_claims),
-        [sources for sources in claim_sources if any(sources)],
+        canonical_spec(placement),
         host_ports(spec),
         # Other pods may select these labels. Those that name a version change with every release.
         {name: value for name, value in template.metadata.labels.items() if not name.endswith(("version", "chart"))},

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
+from itertools import filterfalse
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -10,22 +11,19 @@ from msgspec import Struct
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
-from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.operator_updates import earlier_pods
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.orders import DEFAULT_ORDERS
-from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
+from kschedctl.whatif.risks.contest import Contest
+from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.risks.new_risks import lost_pods
-from kschedctl.whatif.scenarios.baseline import cause_of
+from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.loss_obstacles import LossObstacle, loss_obstacle
+from kschedctl.whatif.scenarios.loss_trials import Exposure, LossTrials
+from kschedctl.whatif.scenarios.reach import reached_nodes
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -54,10 +52,11 @@ def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMar
                     "drain", f"PodDisruptionBudget {pdb_key.full_name} now blocks node drains: {reason}", pdb_key
                 )
     if impact.may_need_more and not is_too_large(impact.after):
+        reached = reached_nodes(impact)
         if not expectations.survives_zones:
-            yield from _lost_tolerance(impact, FailureUnit.ZONES)
+            yield from _lost_tolerance(impact, FailureUnit.ZONES, reached)
         if not expectations.survives_nodes:
-            yield from _lost_tolerance(impact, FailureUnit.NODES)
+            yield from _lost_tolerance(impact, FailureUnit.NODES, reached)
 
 
 def is_too_large(result: SimulationResult | Simulator) -> bool:
@@ -91,71 +90,59 @@ def _guarded_nodes(api_state: ApiState) -> Iterator[tuple[str, str]]:
                 break
 
 
-def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
-    if any(len(failure_domains(side.simulator, unit)) < 2 for side in (impact.before, impact.after)):
+def _lost_tolerance(impact: Impact, unit: FailureUnit, reached: Set[str]) -> Iterator[LostMargin]:
+    """Yield the first loss that hits a workload which no such loss hit before the change."""
+    sides = (impact.before.simulator, impact.after.simulator)
+    if any(len(failure_domains(side, unit)) < 2 for side in sides):
         return
-    if not (after := lost_pods(impact.after.simulator, unit)):
-        return
-    before = lost_pods(impact.before.simulator, unit)
+    before, after = (LossTrials(side, unit, reached) for side in sides)
+    for domain in filterfalse(after.is_proven_safe, after.domains):
+        with after.trial(domain) as trial:
+            obstacles = _newly_hit(impact, trial, domain, before)
+        workloads = sorted(obstacles, key=lambda key: (key not in impact.retried, key))
+        if workloads and impact.retried.isdisjoint(workloads) and not before.is_proven_safe(domain):
+            # Only timing may have spared these bystanders before the change, and hit them after it.
+            lucky = before.in_another_order(domain, set(workloads), are_short=True)
+            unlucky = after.in_another_order(domain, lucky, are_short=False)
+            workloads = [key for key in workloads if key not in unlucky]
+        if workloads:
+            kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
+            obstacle = obstacles[workloads[0]]
+            names = format_names([key.full_name for key in workloads if obstacles[key] == obstacle], 3)
+            subject = "the new pods" if impact.added.issuperset(workloads) else "pods"
+            message = f"If {kind} {domain} fails, {subject} of {names} {obstacle.text}"
+            yield LostMargin(kind, message, workloads[0])
+            return
+
+
+def _newly_hit(
+    impact: Impact, trial: SimulationResult, domain: str, before: LossTrials
+) -> dict[WorkloadKey, LossObstacle]:
+    """Return the workloads that a loss after the change leaves short of pods, unless they had no margin before."""
+    pods = {key: own[0] for key, own in by_workload(pending_first(trial.unscheduled)).items()}
+    lacked_pods = {pod.workload for pod in impact.before.tasks if pod.pending}
+    lacked_pods |= {pod.workload for pod in impact.after.not_created}
+    added = (pods.keys() & impact.added) - lacked_pods
+    hit = pods.keys() - lacked_pods - added
+    contest = Contest(trial)
+    hit -= _without_margin(hit, before.known_exposure, contest, impact)
+    for other_domain in dict.fromkeys([domain, *before.domains]):
+        if hit:
+            hit -= _without_margin(hit, before.exposure(other_domain), contest, impact)
+    obstacles = {key: loss_obstacle(pods[key], trial) for key in hit | added}
     # A new workload that is tied to its node or zone, as by a volume, never had that margin.
-    added = {
-        change.workload
-        for change in impact.workloads
-        if change.before is None
-        and change.workload in after
-        and not _lacks_only_capacity(after[change.workload][0].pods[0])
-    }
-    pending = {pod.workload for pod in impact.before.tasks if pod.pending}  # nor did one that lacked pods anyway
-    pending |= {pod.workload for pod in impact.after.not_created}
+    return {key: obstacle for key, obstacle in obstacles.items() if obstacle.is_capacity or key not in added}
+
+
+def _without_margin(hit: Set[WorkloadKey], before: Exposure, after: Contest, impact: Impact) -> set[WorkloadKey]:
+    """Return the workloads that were hit before too, and those for which timing decides both before and after."""
+    exposed = set(before.short)
     # The manifest of an operator's resource gives its name to the pods of that operator's workloads.
-    ownership = impact.before.api_state.ownership
-    exposed = {ownership.top_owner(losses[0].pods[0].pod) for losses in before.values()}.union(before)
-    for key, pods in earlier_pods(impact.before.api_state.loaded, impact.after.spec.manifests).items():
-        if any(ownership.top_owner(pod) in exposed for pod in pods):
+    api_state = impact.before.api_state
+    for key, pods in earlier_pods(api_state.loaded, impact.after.spec.manifests).items():
+        if any(api_state.ownership.top_owner(pod) in before.short for pod in pods):
             exposed.add(key)
-    workloads = sorted(after.keys() - exposed - added - pending)
-    if bystanders := [key for key in workloads if key not in impact.retried]:
-        unlucky = _decided_by_order(impact, after[bystanders[0]][0].domain).intersection(bystanders)
-        workloads = [key for key in workloads if key not in unlucky]
-    if not workloads:
-        return
-    domain = after[workloads[0]][0].domain
-    kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
-    names = format_names([workload.full_name for workload in workloads], 3)
-    outcome = _outcome_text(after[workloads[0]][0].pods[0], had_losses=bool(before))
-    yield LostMargin(kind, f"If {kind} {domain} fails, pods of {names} {outcome}", workloads[0])
-
-
-def _outcome_text(pod: TrackedPod, *, had_losses: bool) -> str:
-    """Say what happens to a replacement pod. One that admission refuses is never pending."""
-    reason = pod.reason
-    if reason and reason.stage is Stage.CREATE and reason.blocker and reason.blocker.kind != "Pod":
-        return f"are no longer replaced, because of {reason.blocker.in_words}"
-    state = "now stay pending too" if had_losses else "now stay pending"
-    return f"{state} ({cause_of(pod)})"
-
-
-def _decided_by_order(impact: Impact, domain: str) -> set[WorkloadKey]:
-    """Return the workloads that can fail after a loss without the change, and can survive it with the change."""
-    may_fail_before = set[WorkloadKey]().union(*_pending_by_order(impact.before, domain))
-    if not may_fail_before:
-        return set()
-    return may_fail_before - set.intersection(*_pending_by_order(impact.after, domain))
-
-
-def _pending_by_order(result: SimulationResult, domain: str) -> list[set[WorkloadKey]]:
-    """Return the workloads that the loss of a node or zone leaves short of pods, in each other order of events."""
-    loss = Disruption.loss_of([domain], result.api_state, FailMode.GONE)
-    workloads = []
-    for seed in range(1, result.session.scheduler.options.orders or DEFAULT_ORDERS):
-        with result.simulator.fork() as fork:
-            fork.api_state.order = EventOrder(seed)
-            workloads.append({pod.workload for pod in loss.simulate(fork).unscheduled})
-    return workloads
-
-
-def _lacks_only_capacity(pod: TrackedPod) -> bool:
-    """Return whether capacity is short, and no node or volume affinity would rule out the other nodes anyway."""
-    reasons = pod.event_reasons  # kube-scheduler's own, since these trials inspect no decision
-    is_short = any(reason == TOO_MANY_PODS or reason.startswith("Insufficient ") for reason in reasons)
-    return is_short and not any("affinity" in reason for reason in reasons)
+    for key in (hit & before.at_stake) - exposed:
+        if (stake := after.stakes.get(key)) and stake.most >= stake.wanted:
+            exposed.add(key)
+    return exposed

@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from msgspec.structs import replace
-
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
-from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.replica_nodes import ReplicaNodes, is_replica, one_per_controller
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class HeadroomUsers:
@@ -23,7 +20,7 @@ class HeadroomUsers:
     def __init__(self, context: CheckContext) -> None:
         self._context = context
         self._api_state = context.result.api_state
-        self._nodes_by_demands: dict[str, frozenset[str]] = {}
+        self._replica_nodes = ReplicaNodes(self._api_state)
 
     def by_nodes(self, resource: str, nodes: Sequence[Node]) -> dict[frozenset[str], list[WorkloadKey]]:
         """Group the workloads that the scenario applies, changes or names by those of `nodes` that they can use.
@@ -38,13 +35,13 @@ class HeadroomUsers:
         pods = [
             pod
             for pod in self._api_state.pods
-            if _needs_headroom(pod) and all(toleration.key for toleration in pod.spec.tolerations)
+            if is_replica(pod) and all(toleration.key for toleration in pod.spec.tolerations)
         ]
         return {self._usable_by_any(pods, resource, names): []}
 
     @cached_property
     def _pods_in_question(self) -> dict[WorkloadKey, list[Pod]]:
-        return group_pairs((key, pod) for key, pod in self._workloads_and_pods() if _needs_headroom(pod))
+        return group_pairs((key, pod) for key, pod in self._workloads_and_pods() if is_replica(pod))
 
     def _workloads_and_pods(self) -> Iterator[tuple[WorkloadKey, Pod]]:
         context = self._context
@@ -57,24 +54,8 @@ class HeadroomUsers:
             yield from ((key, pod) for pod in self._api_state.descendant_pods(key))
 
     def _usable_by_any(self, pods: Sequence[Pod], resource: str, names: frozenset[str]) -> frozenset[str]:
-        samples = {(pod.namespace, (pod.metadata.controller or pod).name): pod for pod in pods}.values()
         unusable = names
-        for pod in samples:
+        for pod in one_per_controller(pods):
             if unusable and (not is_extended_resource(resource) or resource in pod_requests(pod.spec)):
-                unusable -= self._usable_by(pod)
+                unusable -= self._replica_nodes.usable_by(pod)
         return names - unusable
-
-    def _usable_by(self, pod: Pod) -> frozenset[str]:
-        """Return the nodes of a further replica, which the volumes of this one do not restrict."""
-        demands = node_demands(replace(pod, spec=replace(pod.spec, volumes=())), self._api_state.find)
-        selection = (pod.spec.node_selector, demands.pinned_node, demands.affinities)
-        key = repr((selection, pod.spec.tolerations, demands.extended_resources))
-        if key not in self._nodes_by_demands:
-            self._nodes_by_demands[key] = frozenset(
-                node.name for node in self._api_state.nodes if demands.is_own(node)
-            )
-        return self._nodes_by_demands[key]
-
-
-def _needs_headroom(pod: Pod) -> bool:
-    return not (is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminal or pod.is_terminating)
