@@ -38,7 +38,7 @@ _REPEATED_FLAGS: Final = frozenset(
         *("--platform", "--no-learn-mutations", "--tie-break", "--seed", "--sampling", "--orders"),
         *("--allow-extenders", "--extender-recording", "--autoscale", "--instance-types", "--node-groups"),
         *("--catalogue", "--survive", "--headroom", "--ignore-pending", "--keep", "--max-cost", "--trials"),
-        "--except-pinned",
+        *("--except-pinned", "--max-utilization"),
     }
 )
 """The options that can change an answer."""
@@ -159,8 +159,8 @@ def _options_without_effect(context: Context, flags: set[str]) -> Iterator[str]:
     values = context.params
     has_manifests = not flags.isdisjoint({"-f", "-k"})
     is_overview = command == "capacity" and not (values["pods"] or has_manifests)
-    plans_for_failures = command == "plan" and (values["survive"] or values["shrink"] or "--replace-pool" in flags)
-    tries_failures = command == "check" or is_overview or plans_for_failures
+    plans_for_failures = command == "plan" and (values["shrink"] or "--replace-pool" in flags)
+    tries_failures = command == "check" or is_overview or plans_for_failures or "--survive" in flags
     if values.get("all_namespaces") and command not in ("explain", "preempt", "check"):
         yield f"--all-namespaces has no effect, because {command} selects no pods by namespace"
     if "--fail-mode" in flags and not tries_failures and flags.isdisjoint(_FAILURE_FLAGS):

@@ -38,6 +38,7 @@ from .options import (
     output_formats,
 )
 from .save_fix import SaveFix, prepare_fix_file, save_first_fix
+from .survive_option import ExceptPinned, parse_survive
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -51,7 +52,7 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 
 EXAMPLES = """
-kschedctl gate -f release/ -c prod.json.gz
+kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80%
 kschedctl gate -f release/ --base main/ -c prod.json.gz -o markdown
 kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
@@ -67,7 +68,8 @@ def gate(
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     scenario_files: Annotated[
-        list[str] | None, typer.Argument(metavar="[SCENARIO]...", help="Scenario files, or - for stdin.")
+        list[str] | None,
+        typer.Argument(metavar="[FILE]...", help="Manifests, as with -f, or scenario files; - for stdin."),
     ] = None,
     filename: Filename = None,
     kustomize: Kustomize = None,
@@ -86,6 +88,25 @@ def gate(
     ] = None,
     base_kustomize: Annotated[
         list[str] | None, typer.Option("--base-kustomize", metavar="DIR", help="Like --base, for a kustomization.")
+    ] = None,
+    survive: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--survive",
+            metavar="nodes=N|zones=N",
+            help="Simultaneous failures to survive. Repeat the option to test both nodes and zones, "
+            "each kind by itself.",
+        ),
+    ] = None,
+    except_pinned: ExceptPinned = False,
+    max_utilization: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--max-utilization",
+            metavar="RESOURCE=N%",
+            help="Limit for the requests in each pool. It applies to the pools that the release's pods can use, or "
+            "to all if there is no release; repeatable.",
+        ),
     ] = None,
     max_age: Annotated[
         float | None,
@@ -109,7 +130,8 @@ def gate(
     """Check that a release fits, or the expectations in scenario files, typically in CI.
 
     Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
-    misspelled. Pods of other workloads that were already pending do not count.
+    misspelled. Pods of other workloads that were already pending do not count. --survive and --max-utilization add
+    to these expectations, or to those of every scenario.
 
     --cluster, -f, -k, --base and -n apply to scenarios that do not set their own. Changes come after a scenario's.
     --fail-mode and --rollout override a scenario's setting.
@@ -121,7 +143,9 @@ def gate(
     from kschedctl.operations.shared.inputs.options import SimulationOptions
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
+    from kschedctl.whatif.scenarios.capacity_limits import parse_max_utilization
 
+    from .gate_arguments import split_gate_arguments
     from .inputs import check_stdin, load_cluster, scheduling_options
     from .output import display_options, exit_code, print_report, reading_time, writer_for
     from .progress import progress_observer
@@ -132,14 +156,18 @@ def gate(
         (output_format, writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
-    manifests = ManifestOptions(filename, None, recursive).paths()
+    today_hint = "To accept the failures that exist without the release, add --base."
+    failure_counts = parse_survive(survive or (), "nodes=N or zones=N", today_hint if survive == ["today"] else None)
+    utilization_limits = parse_max_utilization(max_utilization or ())
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    check_stdin(cluster, scheduler, [*(scenario_files or ()), *(filename or ()), *(base or ())])
+    files, positional_manifests = split_gate_arguments(scenario_files or (), sys.stdin.buffer)
+    context.params.update(scenario_files=files, manifests=positional_manifests)  # for follow-up commands
+    manifests = ManifestOptions(filename, None, recursive).paths(positional_manifests)
     base_manifests = ManifestOptions(base, None, recursive).paths()
     manifests += _rendered_release(kustomize, has_base=bool(base or base_kustomize))
     base_manifests += _rendered_base(base_kustomize)
-    files = scenario_files or []
-    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
-    check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
-    has_changes = bool(files) or changes.has_changes
+    has_changes = bool(files or survive) or changes.has_changes
     scope = QuestionScope(namespace, [*manifests, *base_manifests], has_changes=has_changes, is_release=True)
     with progress_observer(report) as observer:
 
@@ -166,6 +194,10 @@ def gate(
             stdin=sys.stdin.buffer,
             observer=observer,
             workers=_workers(jobs),
+            survive_nodes=failure_counts["nodes"],
+            survive_zones=failure_counts["zones"],
+            except_pinned=except_pinned,
+            max_utilization=utilization_limits,
         )
     save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -30,6 +29,7 @@ from .options import (
     output_formats,
 )
 from .save_fix import SaveFix, prepare_fix_file, save_first_fix
+from .survive_option import ExceptPinned, parse_survive
 
 if TYPE_CHECKING:
     from kschedctl.reports.consolidation.model import Consolidation
@@ -51,7 +51,6 @@ kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
 _FOR_READERS: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.HTML)
 """These formats lead with the safe plan. All others have the bare minimum."""
 _MAX_MIXES: Final = 200
-_SURVIVE_PATTERN = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
 
 
 class PriceOptions(Struct, frozen=True):
@@ -93,13 +92,7 @@ class SpareCapacityOptions(Struct, frozen=True):
             "With --shrink or --replace-pool, today keeps the present tolerance of a node loss.",
         ),
     ] = None
-    except_pinned: Annotated[
-        bool,
-        typer.Option(
-            "--except-pinned",
-            help="With --survive, leave out pods that cannot leave a lost node or zone, as with a local volume.",
-        ),
-    ] = False
+    except_pinned: ExceptPinned = False
     headroom: Headrooms = None
 
     @property
@@ -114,13 +107,7 @@ class SpareCapacityOptions(Struct, frozen=True):
         """Return the `--survive` count for `nodes` or `zones`, or 0 if it is not set."""
         if self.survives_as_today:
             return 0
-        failure_count = 0
-        for argument_text in self.survive or ():
-            survive_match = _SURVIVE_PATTERN.fullmatch(argument_text)
-            if survive_match is None:
-                raise UsageError(f"--survive expects nodes=N, zones=N or today, got {argument_text!r}")
-            failure_count = int(survive_match["count"]) if survive_match["kind"] == kind else failure_count
-        return failure_count
+        return parse_survive(self.survive or (), "nodes=N, zones=N or today")[kind]
 
 
 class ShrinkOptions(Struct, frozen=True):

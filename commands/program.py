@@ -25,7 +25,7 @@ from .streams import configure_streams
 
 COMMAND_SUMMARIES: Final = {
     "explain": "Show where a pod would run, or why it is unschedulable.",
-    "check": "Find the workloads that would not come back.",
+    "check": "Find workloads that a restart, drain or node loss would break.",
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
     "drain": "Simulate draining nodes and report blockers.",
     "capacity": "Show how full each pool is, or how many more replicas fit.",

@@ -44,9 +44,9 @@ def _report_lines(report: ConformanceReport, display_options: DisplayOptions) ->
 def _verdict_line(report: ConformanceReport, display_options: DisplayOptions) -> str:
     all_agree = report.agreeing == report.pods
     verdict_mark = ("✓" if all_agree else "✗") if display_options.unicode else ("ok:" if all_agree else "no:")
-    agreeing_text = "all" if all_agree else f"{report.agreeing:,}"
+    agreeing_text = "All" if all_agree else f"{report.agreeing:,} of"
     percent_suffix = "" if all_agree else f" ({report.percent:.2f}%)"
-    counts_text = f"{agreeing_text} of {report.pods:,} pods in {report.cases:,} cases"
+    counts_text = f"{agreeing_text} {report.pods:,} pods in {report.cases:,} cases"
     other_cases = {"Karpenter": report.karpenter_cases, "Kueue": report.kueue_cases}
     cases = {"kube-scheduler": report.cases - sum(other_cases.values()), **other_cases}
     *others, last = [program for program, count in cases.items() if count] or ["kube-scheduler"]

@@ -145,7 +145,8 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         headroom = simulation.headroom
         if headroom is None:
             continue
-        selected = {node.name for node in find_nodes(result.api_state, headroom.nodes or "*")}
+        nodes = find_nodes(result.api_state, headroom.nodes or "*")
+        selected = {node.name for node in nodes if headroom.group is None or headroom.group.includes(node)}
         node_types = _addable_node_types(failures, [node for node in cluster.nodes.objects if node.name in selected])
         if not node_types:
             continue

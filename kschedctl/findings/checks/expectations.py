@@ -87,6 +87,7 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         ExpectationRule.ON_NODES,
         ExpectationRule.SPREAD,
         ExpectationRule.HEADROOM,
+        ExpectationRule.MAX_UTILIZATION,
         ExpectationRule.SURVIVES,
         ExpectationRule.DRAINABLE,
         ExpectationRule.UPGRADABLE,

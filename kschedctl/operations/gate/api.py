@@ -10,7 +10,7 @@ The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` pr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache, cached_property, partial
 from io import BytesIO
 from os.path import abspath
@@ -38,7 +38,14 @@ from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.content import STDIN
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, default_scenario, load_scenarios
+from kschedctl.whatif.scenarios.capacity_limits import CapacityLimits
+from kschedctl.whatif.scenarios.scenario import (
+    Scenario,
+    ScenarioAutoscaling,
+    cluster_scenario,
+    default_scenario,
+    load_scenarios,
+)
 
 ClusterLoader = Callable[[tuple[str, ...]], Cluster]
 """Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
@@ -62,6 +69,10 @@ def gate(
     base: Sequence[str] = (),
     fail_mode: FailMode | None = None,
     rollout: RolloutMode | None = None,
+    survive_nodes: int = 0,
+    survive_zones: int = 0,
+    except_pinned: bool = False,
+    max_utilization: Mapping[str, float] | None = None,
 ) -> Gate:
     """Run scenarios and check their expectations. An error in one scenario does not stop the others.
 
@@ -79,6 +90,11 @@ def gate(
             counts only if it gets worse.
         fail_mode: Overrides each scenario's `failMode`.
         rollout: Overrides each scenario's `rollout`.
+        survive_nodes: Every scenario must also survive this many simultaneous node failures.
+        survive_zones: The same for zones.
+        except_pinned: In those failures, pods that are pinned to what is lost may stay pending.
+        max_utilization: Every scenario must also keep the requests in each pool within these percentages, as in
+            `{"cpu": 80}`.
 
     Raises:
         UsageError: There is nothing to check, or `base` has no `manifests`.
@@ -93,8 +109,19 @@ def gate(
             clusters_by_paths[paths] = load(paths)
         return with_scenario_autoscaling(clusters_by_paths[paths], autoscaling)
 
-    _check_arguments(files, manifests, base, shared)
-    scenarios = load_scenarios(files, stdin) if files else [_default_scenario(shared, ignore_pending=ignore_pending)]
+    limits = CapacityLimits(survive_nodes, survive_zones, except_pinned, max_utilization or {})
+    if not (files or manifests or shared.changes or limits):
+        hint = "Pass manifests or a scenario file, or set --survive or --max-utilization."
+        raise UsageError("nothing to check", hint=hint)
+    if base and not manifests:
+        raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
+    if files:
+        scenarios = load_scenarios(files, stdin)
+    elif manifests or shared.changes:
+        scenarios = [_default_scenario(shared, ignore_pending=ignore_pending)]
+    else:
+        scenarios = [cluster_scenario()]
+    scenarios = list(map(limits.added_to, scenarios))
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
     pipes = _BufferedPipes()
     unused_paths = _unused_paths(manifests, scenarios)
@@ -135,15 +162,6 @@ def gate(
     with fix_errors():
         return report_with_fixes(report, runs, [partial(run, scenario) for scenario in scenarios], observer)
     return report
-
-
-def _check_arguments(
-    files: Sequence[str], manifests: Sequence[str], base: Sequence[str], shared: SimulationOptions
-) -> None:
-    if not (files or manifests or shared.changes):
-        raise UsageError("nothing to check", hint="Pass manifests with -f or -k, or a scenario file.")
-    if base and not manifests:
-        raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
 
 
 def _with_modes(

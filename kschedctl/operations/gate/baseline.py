@@ -48,7 +48,7 @@ from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
 """The rules that mean the same for a cluster without manifests."""
-_CLUSTER_RULES: Final = (*_DISRUPTION_RULES, "max-pending", "no-preemption", "headroom")
+_CLUSTER_RULES: Final = (*_DISRUPTION_RULES, "max-pending", "no-preemption", "headroom", "max-utilization")
 """The rules whose failure a cluster can show by itself."""
 _LASTING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 """The workloads that a snapshot has once they are applied. Jobs expire, and custom resources are not read."""

@@ -177,7 +177,9 @@ def _is_movable(failure: FatalFailure, result: SimulationResult, pod: TrackedPod
 def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:
     fields = {outcome.field for outcome in failed}
     cluster_wide = (PoolHeadroom("", name, percent, (name,)) for name, percent in expectations.headroom.items())
-    return [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
+    headrooms = [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
+    limits = (violation.headroom for outcome in failed for violation in outcome.findings)
+    return [*headrooms, *(limit for limit in limits if limit and limit.percent < 100)]  # no node helps a limit of 0%
 
 
 def without_failed_advice(entry: Blocked, advice: Advice) -> Blocked:

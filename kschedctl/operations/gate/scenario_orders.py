@@ -18,7 +18,12 @@ from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.manifest_set import ManifestSet
 
-_PLACEMENT_RULES = (ExpectationRule.ON_NODES, ExpectationRule.SPREAD, ExpectationRule.HEADROOM)
+_PLACEMENT_RULES = (
+    ExpectationRule.ON_NODES,
+    ExpectationRule.SPREAD,
+    ExpectationRule.HEADROOM,
+    ExpectationRule.MAX_UTILIZATION,
+)
 
 
 def repeat_scenario(

@@ -27,6 +27,7 @@ from kschedctl.reports.gate.model import (
     ChangedWorkload,
     ChangeImpact,
     CheckedGrowth,
+    CheckedPool,
     Expectation,
     Gate,
     GateFinding,
@@ -220,7 +221,7 @@ def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: M
         ],
         pools=[ChangedPool(name, *map(_pool_requests, usages)) for name, usages in impact.pools.items()],
         lost_margins=[
-            Margin(margin.kind, margin.message, SourcePlace.of(place) if place else None)
+            Margin(margin.kind, margin.message, SourcePlace.of(place) if place else None, margin.domain, margin.effect)
             for margin in margins
             for place in [manifest_set.locate_field(margin.about)]
         ],
@@ -277,6 +278,10 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
             stores=list(map(named, result.extent.stores)) if result.extent else [],
         ),
         pinned_obstacles=list(map(named, result.pinned_obstacles)),
+        pools=[
+            CheckedPool(pool.group.pool, list(pool.nodes), pool.resource, pool.usage.requested, pool.usage.allocatable)
+            for pool in result.pools
+        ],
     )
 
 

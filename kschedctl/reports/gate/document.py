@@ -32,6 +32,7 @@ from kschedctl.reports.simulate.key_figures import pod_problem_figures
 from kschedctl.reports.wording.header import header_line
 
 _NO_CONTEXT = DocumentContext()
+_RULES_OF_OPTIONS = ("max-utilization", "survives")
 
 
 def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -101,8 +102,10 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
 
 def _met_expectations(scenario: ScenarioResult, *, lists_defaults: bool) -> Checklist:
     """List what was checked. The default expectations never change, so a doubt or a next step gets their rows."""
-    expectations = scenario.expectations if lists_defaults or not scenario.is_default else ()
-    items = [CheckItem(True, item.title, []) for item in expectations if not item.excused]
+    expectations = scenario.expectations
+    if scenario.is_default and not lists_defaults:
+        expectations = [item for item in expectations if item.rule in _RULES_OF_OPTIONS]
+    items = [CheckItem(True, sentences.met_expectation_text(item), []) for item in expectations if not item.excused]
     headline = Headline(sentences.tone(scenario), "" if scenario.is_default else scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), items)
 
@@ -140,7 +143,8 @@ def _checklist(scenario: ScenarioResult) -> Checklist:
         place = sentences.place_text(scenario, blocker.source or scenario.source)
         check_items.append(CheckItem(False, blocker.summary, [(blocker.message, place)]))
     for expectation in scenario.expectations:
-        title = f"no worse than the base revision: {expectation.title}" if expectation.excused else expectation.title
+        title = sentences.met_expectation_text(expectation)
+        title = f"no worse than the base revision: {title}" if expectation.excused else title
         text = title if expectation.passed else f"expectation not met: {expectation.title}"
         findings = [
             (violation.message, sentences.place_text(scenario, violation.source)) for violation in expectation.findings

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from kschedctl.objects.units import format_distinct_amounts, format_sum
+from kschedctl.objects.units import format_sum, format_sums
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
 from kschedctl.reports.layout.output_media import UNLIMITED, RowLimits
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
@@ -76,7 +76,7 @@ def _arrow(before: str, after: str) -> str:
 
 
 def _amounts(resource: str, before: int, after: int) -> str:
-    return _arrow(*format_distinct_amounts(resource, (before, after)))
+    return _arrow(*format_sums(resource, (before, after)))
 
 
 def _shares(pool: ChangedPool, resource: str) -> str:

@@ -64,6 +64,16 @@ class CheckedGrowth(ReportObject, frozen=True):
     all_requests_fit: Annotated[bool, doc("Whether those replicas fit, and the other requests can grow as much.")]
 
 
+class CheckedPool(ReportObject, frozen=True):
+    """A node pool that the expectation `maxUtilization` has measured."""
+
+    name: Annotated[str, doc("The value of its pool label. Empty for nodes that have none.")]
+    nodes: Annotated[list[str], doc("The schedulable nodes that were counted.")]
+    resource: Annotated[str, doc("The limited resource.")]
+    requested: Annotated[int, doc("In millicores for cpu, otherwise in whole units.")]
+    allocatable: Annotated[int, doc("In the same unit.")]
+
+
 class Expectation(ReportObject, frozen=True):
     """An expectation and its result."""
 
@@ -80,6 +90,7 @@ class Expectation(ReportObject, frozen=True):
     growth: Annotated[CheckedGrowth | None, doc("Null for other rules than `growth`.")] = None
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     pinned_obstacles: Annotated[list[NamedObject], doc("The workloads whose pinned pods fail `survives`.")] = []
+    pools: Annotated[list[CheckedPool], doc("For `max-utilization`, the measured pools, the fullest first.")] = []
 
 
 class WorkloadRequests(ReportObject, frozen=True):
@@ -119,6 +130,8 @@ class Margin(ReportObject, frozen=True):
     kind: Annotated[Literal["drain", "node", "zone"], doc("A node drain, or the loss of a node or a zone.")]
     message: Annotated[str, doc("What happens now, in a sentence.")]
     source: Annotated[SourcePlace | None, doc("The affected object in the manifests, if it is there.")]
+    domain: Annotated[str, doc("The node or zone that fails. Empty for a drain.")] = ""
+    effect: Annotated[str, doc("The part of `message` that says what then happens. Empty for a drain.")] = ""
 
 
 class ChangeImpact(ReportObject, frozen=True):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, join_with_or, plural
 from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
@@ -18,7 +19,9 @@ from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.reports.wording.header import already_pending_facts
 from kschedctl.reports.wording.set_aside import full_names, set_aside_sentences
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.pools import share_text
+from kschedctl.whatif.scenarios.max_utilization import percent_text, pool_phrase
 from kschedctl.whatif.scenarios.registry import expectation_types
 
 NO_EFFECT: Final = "This change does not affect scheduling"
@@ -63,7 +66,9 @@ def has_nothing_to_show(scenario: ScenarioResult) -> bool:
 
 def _release_verdict(scenario: ScenarioResult) -> str:
     if scenario.error is not None:
-        return "The release could not be checked"
+        return f"The {scenario.name} could not be checked"
+    if scenario.unchanged:
+        return f"The cluster {'has' if scenario.passed else 'lacks'} the required spare capacity"
     if not scenario.passed:
         return "The release fails"
     if has_nothing_to_show(scenario):
@@ -124,15 +129,31 @@ def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
         yield from set_aside_sentences(expectation.set_aside, "node or zone")
     failed = (expectation for expectation in scenario.expectations if not expectation.passed)
     if pinned := list(dict.fromkeys(workload for expectation in failed for workload in expectation.pinned_obstacles)):
+        setting = "--except-pinned" if scenario.is_default else "exceptPinned: true under survives"
         yield (
             f"More nodes cannot help the pinned pods of {full_names(pinned)}. "
-            "To test only the other pods, add exceptPinned: true under survives."
+            f"To test only the other pods, add {setting}."
         )
 
 
+def met_expectation_text(expectation: Expectation) -> str:
+    """Return the title of an expectation, with the figure that comes closest to its limit."""
+    if expectation.rule != "max-utilization":
+        return expectation.title
+    if not expectation.pools:
+        return f"{expectation.title} (none of them has that resource)"
+    fullest = expectation.pools[0]
+    share = percent_text(ResourceUsage(fullest.requested, fullest.allocatable))
+    return f"{expectation.title} (highest: {share} {pool_phrase(fullest.name, fullest.nodes)})"
+
+
 def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
-    """Return a row for each margin that the change loses."""
-    return [("margin lost", margin.message) for margin in scenario.impact.lost_margins] if scenario.impact else []
+    """Return a row for each margin that the change loses. Losses with the same effect share one."""
+    margins = scenario.impact.lost_margins if scenario.impact else []
+    losses = group_pairs((margin.effect, f"{margin.kind} {margin.domain}") for margin in margins if margin.effect)
+    texts = [margin.message for margin in margins if not margin.effect]
+    texts += (f"If {join_with_or(domains)} fails, {effect}" for effect, domains in losses.items())
+    return [("margin lost", text) for text in texts]
 
 
 def lost_margins_text(scenarios: Sequence[ScenarioResult]) -> str:
@@ -148,7 +169,7 @@ def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         return []
     rows = [("other changes", format_names(impact.other_objects))] if impact.other_objects else []
     if impact.skips_failures:
-        rows.append((NOT_CHECKED, "Node and zone failures. On a cluster of this size, add survives to a scenario"))
+        rows.append((NOT_CHECKED, "Node and zone failures. On a cluster of this size, ask for them with --survive"))
     return rows
 
 

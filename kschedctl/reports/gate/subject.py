@@ -65,7 +65,7 @@ def with_gate_diagnostic(
 def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> ScreenSubject:
     """Word the result. The `scenarios` that fail come first."""
     first = scenarios[0]
-    is_release = len(scenarios) == 1 and first.is_default
+    is_release = len(scenarios) == 1 and first.is_default and not first.unchanged
     margins = sentences.lost_margins_text(scenarios)
     result = sentences.verdict(report)
     if margins and report.passed:
@@ -105,7 +105,7 @@ def _failures(scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> It
         if scenario.error is None:
             prefix = _scenario_prefix(scenario, scenarios)
         elif scenario.is_default:
-            prefix = "the release could not be checked: "
+            prefix = f"the {scenario.name} could not be checked: "
         else:
             prefix = f"scenario {scenario.name} could not be run: "
         for statement in unmet_expectations(scenario, in_repository=in_repository):

@@ -14,8 +14,9 @@ _MANIFEST_FLAGS: Final = frozenset({"-f", "-k", "-R"})
 _CHANGE_FLAGS: Final = frozenset({"--changes", "--fail-mode", "--rollout", *(f"--{kind}" for kind in CHANGE_SYNTAXES)})
 _COMMANDS_BY_FLAG: Final = {
     "--kubeconfig": (),  # It is among the options for the input, which a comment shows in part.
-    "--survive": ("plan",),
-    "--except-pinned": ("plan",),
+    "--survive": ("plan", "gate"),
+    "--except-pinned": ("plan", "gate"),
+    "--max-utilization": ("gate",),
     "--max-cost": ("plan",),
     "--trials": ("plan",),
     "--headroom": ("plan", "capacity"),

@@ -15,12 +15,13 @@ from kschedctl.objects.wording import Wording
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
+from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.growth.usable_nodes import MissingRoom
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
-from kschedctl.whatif.scenarios.values import PoolHeadroom
+from kschedctl.whatif.scenarios.values import NodeGroup, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
@@ -57,6 +58,7 @@ class Violation(Struct, frozen=True):
         code: The code of what keeps its pods from being created, if it has no `task`.
         size: How many pods or PDBs stop the drain or the failure. The search for fixes tries the largest first.
         wording: Its cause and advice, unless those of a blocked workload explain it.
+        headroom: The free capacity that would remove it.
     """
 
     message: str
@@ -80,6 +82,7 @@ class Violation(Struct, frozen=True):
     code: str = ""
     size: int = 0
     wording: Wording | None = None
+    headroom: PoolHeadroom | None = None
 
     @classmethod
     def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:
@@ -125,6 +128,15 @@ class UnusableHeadroom(Struct, frozen=True):
     free_percent: float
 
 
+class PoolUsage(Struct, frozen=True):
+    """How much of a resource is requested on the schedulable `nodes` of a pool."""
+
+    group: NodeGroup
+    nodes: Sequence[str]
+    resource: str
+    usage: ResourceUsage
+
+
 class ExpectationResult(Struct, frozen=True):
     """The result of one expectation.
 
@@ -147,6 +159,7 @@ class ExpectationResult(Struct, frozen=True):
         pinned_obstacles: The workloads whose pinned pods fail it.
         unusable_headroom: The workloads for which it passes only through nodes that they cannot use.
         overdue_pods: The pods on which its drains hang. They fail it unless their blocker is accepted or excused.
+        pools: The pools that it has measured, the fullest first.
     """
 
     rule: ExpectationRule
@@ -167,6 +180,7 @@ class ExpectationResult(Struct, frozen=True):
     pinned_obstacles: tuple[WorkloadKey, ...] = ()
     unusable_headroom: tuple[UnusableHeadroom, ...] = ()
     overdue_pods: tuple[Pod, ...] = ()
+    pools: tuple[PoolUsage, ...] = ()
 
     @property
     def passed(self) -> bool:

@@ -29,6 +29,8 @@ _Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 def _counted_nodes(expectation: PoolHeadroom, simulation_result: SimulationResult) -> Sequence[Node]:
     api_state = simulation_result.api_state
+    if expectation.group is not None:
+        return list(filter(expectation.group.includes, api_state.nodes))
     if expectation.nodes:
         return find_nodes(api_state, expectation.nodes)
     return list(filterfalse(is_tainted_control_plane, api_state.nodes))
@@ -39,7 +41,8 @@ def _usage(expectation: PoolHeadroom, simulation_result: SimulationResult) -> Re
     return simulation_result.utilization_after.total({node.name for node in nodes}).get(expectation.resource)
 
 
-def _falls_short(usage: ResourceUsage, expectation: PoolHeadroom) -> bool:
+def falls_short(usage: ResourceUsage, expectation: PoolHeadroom) -> bool:
+    """Return whether less than the expected share is free."""
     return (usage.allocatable - usage.requested) * 100 < Fraction(str(expectation.percent)) * usage.allocatable
 
 
@@ -64,7 +67,7 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
         message = f"no schedulable node{selector_text} has any {resource}"
         advice = f"Add nodes that have {resource}, or correct that name in the scenario's headroom"
         violations.append(Violation(message, wording=Wording(message, advice=advice)))
-    elif _falls_short(usage, expectation):
+    elif falls_short(usage, expectation):
         free_percent = _free_percent(usage)
         shortfall_message = (
             f"{free_percent:g}% of {resource} is free{selector_text or ' on schedulable nodes'}, "
@@ -89,16 +92,22 @@ def _shortfall_wording(
     resource = expectation.resource
     requested, allocatable = format_sums(resource, (usage.requested, usage.allocatable))
     on_nodes = f" on {expectation.nodes}" if expectation.nodes else ""
-    excess = ceil(usage.requested - (1 - Fraction(str(expectation.percent)) / 100) * usage.allocatable)
-    advice = f"Lower the requests{on_nodes} by {format_resource_amount(resource, excess)} {resource} in total"
-    if missing := ceil(missing_capacity(expectation, result)):
-        advice = f"Add nodes with {format_resource_amount(resource, missing)} {resource}, or {lower_first(advice)}"
     return Wording(
         f"pods would request {requested} of {allocatable} {resource}{on_nodes}, which leaves {free_percent:g}% free "
         f"instead of the expected {expectation.percent:g}%",
         ("The pods that stay pending need capacity on top of that.",) if result.pending else (),
-        advice,
+        shortfall_advice(expectation, result, usage, on_nodes),
     )
+
+
+def shortfall_advice(expectation: PoolHeadroom, result: SimulationResult, usage: ResourceUsage, on_nodes: str) -> str:
+    """Say how much to add or to free. `on_nodes` names the nodes, after a space."""
+    resource = expectation.resource
+    excess = ceil(usage.requested - (1 - Fraction(str(expectation.percent)) / 100) * usage.allocatable)
+    advice = f"Lower the requests{on_nodes} by {format_resource_amount(resource, excess)} {resource} in total"
+    if missing := ceil(missing_capacity(expectation, result)):
+        return f"Add nodes with {format_resource_amount(resource, missing)} {resource}, or {lower_first(advice)}"
+    return advice
 
 
 def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
@@ -126,7 +135,7 @@ def _unusable(expectation: PoolHeadroom, users: HeadroomUsers, result: Simulatio
     """Check the share again on the nodes of each workload. It is not about one that can use none of its nodes."""
     for nodes, workloads in users.by_nodes(expectation.resource, _counted_nodes(expectation, result)).items():
         usage = result.utilization_after.total(nodes).get(expectation.resource)
-        if usage and usage.allocatable and _falls_short(usage, expectation):
+        if usage and usage.allocatable and falls_short(usage, expectation):
             yield UnusableHeadroom(expectation, sorted(workloads), sorted(nodes), _free_percent(usage))
 
 

@@ -34,11 +34,16 @@ MAX_PODS: Final = 3_000
 
 
 class LostMargin(Struct, frozen=True):
-    """A disruption that the cluster handled before a change. `about` is the object to look at."""
+    """A disruption that the cluster handled before a change.
+
+    `about` is the object to look at. For a loss, the message consists of the failed `domain` and its `effect`.
+    """
 
     kind: Literal["drain", "node", "zone"]
     message: str
     about: WorkloadKey
+    domain: str = ""
+    effect: str = ""
 
 
 def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMargin]:
@@ -110,8 +115,8 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit, reached: Set[str]) -> Ite
             obstacle = obstacles[workloads[0]]
             names = format_names([key.full_name for key in workloads if obstacles[key] == obstacle], 3)
             subject = "the new pods" if impact.added.issuperset(workloads) else "pods"
-            message = f"If {kind} {domain} fails, {subject} of {names} {obstacle.text}"
-            yield LostMargin(kind, message, workloads[0])
+            effect = f"{subject} of {names} {obstacle.text}"
+            yield LostMargin(kind, f"If {kind} {domain} fails, {effect}", workloads[0], domain, effect)
             return
 
 

@@ -13,6 +13,7 @@ RuleName = Literal[
     "on-nodes",
     "spread",
     "headroom",
+    "max-utilization",
     "growth",
     "survives",
     "drainable",
@@ -34,6 +35,7 @@ class ExpectationRule(StrEnum):
     ON_NODES = "on-nodes"
     SPREAD = "spread"
     HEADROOM = "headroom"
+    MAX_UTILIZATION = "max-utilization"
     GROWTH = "growth"
     SURVIVES = "survives"
     DRAINABLE = "drainable"

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
-from kschedctl.sources.document import Document, load_documents, raise_all
+from kschedctl.sources.content import Input
+from kschedctl.sources.document import Document, raise_all, read_documents
+from kschedctl.sources.paths import ResolvedPath
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
@@ -45,13 +47,16 @@ __all__ = [
     "ScenarioAutoscaling",
     "SpreadExpectation",
     "UpgradableExpectation",
+    "cluster_scenario",
     "default_scenario",
     "load_scenarios",
     "scenario_from_document",
     "scenario_schema",
 ]
 
-_HEADER_HINT = "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario."
+_HEADER_HINT = (
+    "A scenario begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Scenario. Keep manifests in other files."
+)
 
 
 class ScenarioAutoscaling(Struct, frozen=True):
@@ -144,7 +149,8 @@ def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[
     input_errors: list[KschedError] = []
     for path in paths:
         try:
-            documents = load_documents(path, stdin)
+            source = path.inputs.files[0] if isinstance(path, ResolvedPath) else Input.from_path(path, stdin)
+            documents = read_documents(source)
         except KschedError as error:
             input_errors.append(error)
             continue
@@ -167,6 +173,11 @@ def default_scenario(*, has_changes: bool = False) -> Scenario:
         "expectations": {"schedulable": ALL if has_changes else MANIFEST_PODS, "noPreemption": True, "noUnread": True},
     }
     return scenario_from_document(Document(raw_scenario, DocumentPosition("", None, lambda _: None)), Path())
+
+
+def cluster_scenario() -> Scenario:
+    """Return the scenario for a gate without files, release or changes. Its caller adds the expectations."""
+    return replace(default_scenario(), name="cluster", expectations=Expectations())
 
 
 def scenario_schema() -> dict[str, Any]:

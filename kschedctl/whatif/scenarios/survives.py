@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
@@ -46,8 +47,9 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     max_failures = context.max_findings
     failures = list(islice(fatal_failures, max_failures and max_failures + 1))
     explained = (tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures])
+    failure_counts = Counter(key for failure in failures for key in by_workload(failure.pending))
     violations = [
-        _failure_finding(failure, tracked_pods, unit.singular, len(failures))
+        _failure_finding(failure, tracked_pods, unit.singular, failure_counts)
         for failure in explained
         for tracked_pods in group_by_reason(failure.pending, cause_key) or [[]]
     ]
@@ -68,7 +70,7 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
 
 
 def _failure_finding(
-    failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str, failure_count: int
+    failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str, failure_counts: Counter[WorkloadKey]
 ) -> Violation:
     if failure.skip_reason:
         return Violation(failure.skip_reason)
@@ -88,7 +90,10 @@ def _failure_finding(
         describe(pods, workloads),
         parts=tuple(describe(own_pods, [key]) for key, own_pods in pods_by_workload.items() if workloads[1:]),
         cause=cause_key(example_pod),
-        amounts={**displaced_amounts(failure.pending, set(workloads)), "failures": failure_count},
+        amounts={
+            **displaced_amounts(failure.pending, set(workloads)),
+            **{f"{key}: failures": failure_counts[key] for key in workloads},
+        },
         depends_on_placement=True,
         size=pod_count([pod for pod in failure.pending if pod.workload in pods_by_workload]),
     )

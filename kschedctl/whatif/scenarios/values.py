@@ -7,6 +7,10 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import AddNode
@@ -15,6 +19,7 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 
 ALL = "all"
 MANIFEST_PODS = "manifests"
+PERCENTAGE_PATTERN = "^([1-9]?[0-9]([.][0-9]{1,6})?|100)%$"
 
 
 class OnNodesExpectation(Struct, frozen=True):
@@ -71,13 +76,43 @@ class CostExpectation(Struct, frozen=True):
     parsed_catalog: NodeTypeCatalog | None = None
 
 
+class NodeGroup(Struct, frozen=True):
+    """A node pool, or else the nodes that have the same instance type and lasting taints, without the `excluded`."""
+
+    pool: str
+    traits: tuple[str, ...] = ()
+    excluded: frozenset[str] = frozenset()
+
+    @classmethod
+    def of(cls, node: Node) -> NodeGroup:
+        """Return the group of a node."""
+        if pool := node_pool(node):
+            return cls(pool)
+        lasting = (taint for taint in node.spec.taints if taint.is_hard and not is_status_taint(taint.key))
+        taints = sorted(f"{taint.key}={taint.value}" for taint in lasting)
+        return cls("", (node.metadata.labels.get(INSTANCE_TYPE, ""), *taints))
+
+    @property
+    def key(self) -> str:
+        """What identifies it in another state of the cluster."""
+        return " ".join((self.pool, *self.traits))
+
+    def includes(self, node: Node) -> bool:
+        """Return whether a node belongs to it. That may be one which a fix has added."""
+        return node.name not in self.excluded and NodeGroup.of(node).key == self.key
+
+
 class PoolHeadroom(Struct, frozen=True):
-    """The percentage of a resource that must stay free on the nodes of a selector. `path` locates it in the file."""
+    """The percentage of a resource that must stay free on the nodes of a selector.
+
+    `path` locates it in the file. A `group` takes the place of the selector.
+    """
 
     nodes: str
     resource: str
     percent: float
     path: tuple[str | int, ...]
+    group: NodeGroup | None = None
 
 
 class Expectations(Struct, frozen=True):
@@ -105,6 +140,7 @@ class Expectations(Struct, frozen=True):
         counts_own_pending: Whether `schedulable` covers its pods that were pending before, despite `ignorePending`.
         growth: The growth that must fit afterward.
         except_pinned: Whether `survives` lets pods stay pending that are pinned to what is lost.
+        max_utilization: The percentage of each resource that may be requested in a pool.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -128,6 +164,7 @@ class Expectations(Struct, frozen=True):
     counts_own_pending: bool = False
     growth: tuple[Grow, ...] = ()
     except_pinned: bool = False
+    max_utilization: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def evicts_pods(self) -> bool:

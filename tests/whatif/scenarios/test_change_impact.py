@@ -223,7 +223,7 @@ VIOLATIONS = {
         [],
         LARGE,
         "web",
-        {"amounts": ONE_POD | {"failures": 2}, "failed": ("a1",), "size": 1, **NO_CPU, **PLACED},
+        {"amounts": ONE_POD | {f"{WEB}: failures": 2}, "failed": ("a1",), "size": 1, **NO_CPU, **PLACED},
     ),
     "drain": (
         DRAINS,

@@ -1,0 +1,60 @@
+"""Tell the scenario files among the arguments of `gate` from its manifests."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from typing import BinaryIO, Final
+
+from kschedctl.errors import KschedError
+from kschedctl.objects.similar_names import closest_name
+from kschedctl.sources.content import RECURSIVE_SUFFIX, Input
+from kschedctl.sources.document import Document, read_documents
+from kschedctl.sources.paths import rereadable, resolve
+
+_SCENARIO_LINE: Final = re.compile(rb"""apiVersion["']?:\s*["']?ksched|^expectations:""", re.MULTILINE)
+
+
+def split_gate_arguments(arguments: Iterable[str], stdin: BinaryIO) -> tuple[list[str], list[str]]:
+    """Return the scenario files and the manifests. The path of a pipe carries the content that was read from it.
+
+    A file that may be meant as a scenario counts as one. As a manifest of an unknown kind it would be skipped, and
+    the gate would pass without its expectations.
+    """
+    scenarios: list[str] = []
+    manifests: list[str] = []
+    for argument in arguments:
+        path = rereadable(argument, stdin)
+        (manifests if _holds_manifests(path) else scenarios).append(path)
+    return scenarios, manifests
+
+
+def _holds_manifests(path: str) -> bool:
+    if os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX)):
+        return True
+    try:
+        inputs = resolve(path, None, is_cluster=False)
+        return not inputs.is_single_file or _is_manifest_file(inputs.files[0])
+    except KschedError:  # reported with the problems of the other scenario files
+        return False
+
+
+def _is_manifest_file(file: Input) -> bool:
+    try:
+        return not any(map(_may_be_scenario, read_documents(file)))
+    except KschedError:  # a base revision can excuse an invalid manifest
+        return not _SCENARIO_LINE.search(file.read())
+
+
+def _may_be_scenario(document: Document) -> bool:
+    fields = document.data if isinstance(document.data, dict) else {}
+    group = str(fields.get("apiVersion")).partition("/")[0]
+    if group.startswith("ksched") or any(_resembles(field, "expectations") for field in fields):
+        return True
+    is_custom_resource = "." in group and "spec" in fields
+    return not is_custom_resource and _resembles(fields.get("kind"), "Scenario")
+
+
+def _resembles(value: object, word: str) -> bool:
+    return value == word or closest_name(str(value), [word]) is not None

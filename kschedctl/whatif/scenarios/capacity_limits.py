@@ -1,0 +1,98 @@
+"""The expectations that the caller of a gate adds to every scenario."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.whatif.scenarios.values import PERCENTAGE_PATTERN
+
+
+class CapacityLimits(Struct, frozen=True):
+    """The spare capacity that must be left.
+
+    Attributes:
+        survive_nodes: How many simultaneous node failures the cluster must survive.
+        survive_zones: How many simultaneous zone failures it must survive.
+        except_pinned: Whether pods that are pinned to what is lost may stay pending.
+        max_utilization: The percentage of each resource that may be requested in a pool.
+    """
+
+    survive_nodes: int = 0
+    survive_zones: int = 0
+    except_pinned: bool = False
+    max_utilization: Mapping[str, float] = {}
+
+    def __post_init__(self) -> None:
+        if min(self.survive_nodes, self.survive_zones) < 0:
+            raise UsageError("the number of failures to survive cannot be negative")
+        if self.except_pinned and not self.has_failures:
+            raise UsageError("--except-pinned requires --survive", hint="Add --survive nodes=1.")
+        for resource, limit in self.max_utilization.items():
+            if not 0 <= limit <= 100:
+                raise UsageError(f"the limit for {resource} must be a percentage from 0 to 100, got {limit}")
+
+    def __bool__(self) -> bool:
+        return self.has_failures or bool(self.max_utilization)
+
+    @property
+    def has_failures(self) -> bool:
+        """Whether any failure must be survived."""
+        return bool(self.survive_nodes or self.survive_zones)
+
+    def added_to(self, scenario: Scenario) -> Scenario:
+        """Add the limits to a scenario. If it has its own, the stricter ones hold.
+
+        Raises:
+            UsageError: They disagree about pinned pods, so that one would weaken the other.
+        """
+        own = scenario.expectations
+        limits = _strictest([*own.max_utilization.items(), *self.max_utilization.items()])
+        expectations = replace(own, max_utilization=limits)
+        if not self.has_failures:
+            return replace(scenario, expectations=expectations)
+        if (own.survives_nodes or own.survives_zones) and own.except_pinned != self.except_pinned:
+            raise UsageError(
+                "--survive and the scenario's survives disagree about pinned pods",
+                place=scenario.locate_field("expectations", "survives"),
+                hint="Set both --except-pinned and exceptPinned: true, or neither.",
+            )
+        expectations = replace(
+            expectations,
+            survives_nodes=max(own.survives_nodes, self.survive_nodes),
+            survives_zones=max(own.survives_zones, self.survive_zones),
+            except_pinned=self.except_pinned,
+            fail_mode=scenario.context.fail_mode,
+            is_fail_mode_assumed=scenario.context.is_fail_mode_assumed,
+        )
+        return replace(scenario, expectations=expectations)
+
+
+def parse_max_utilization(arguments: Iterable[str]) -> dict[str, float]:
+    """Parse arguments such as `cpu=80%` or `cpu=80%,memory=90%`.
+
+    Raises:
+        UsageError: One is malformed.
+    """
+    limits = []
+    for text in (part.strip() for argument in arguments for part in argument.split(",")):
+        resource, _, percentage = text.partition("=")
+        if not (resource and re.fullmatch(PERCENTAGE_PATTERN, percentage)):
+            raise UsageError(
+                f"--max-utilization expects RESOURCE=PERCENT, got {text!r}",
+                hint="Name a resource and a share from 0% to 100%, such as cpu=80%.",
+            )
+        limits.append((resource, float(percentage.removesuffix("%"))))
+    return _strictest(limits)
+
+
+def _strictest(limits: Iterable[tuple[str, float]]) -> dict[str, float]:
+    lowest: dict[str, float] = {}
+    for resource, limit in limits:
+        lowest[resource] = min(limit, lowest.get(resource, limit))
+    return lowest

@@ -1,0 +1,114 @@
+"""The `maxUtilization` expectation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from decimal import Decimal
+from math import ceil
+from typing import Final
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.node_selection import did_you_mean
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.units import format_sums
+from kschedctl.objects.wording import Wording
+from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, PoolUsage, Violation
+from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.headroom import falls_short, shortfall_advice
+from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.release_pools import release_pools
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
+from kschedctl.whatif.scenarios.values import PERCENTAGE_PATTERN, NodeGroup, PoolHeadroom
+from kschedctl.whatif.simulate import SimulationResult
+
+
+def _check(limits: Mapping[str, float], context: CheckContext) -> Iterator[ExpectationResult]:
+    pools, is_every_pool = release_pools(context)
+    scope = "every pool" if is_every_pool else "each pool that the release can use"
+    for resource, limit in limits.items():
+        _check_resource(resource, context.result)
+        usages = _fullest_first(resource, pools, context.result)
+        violations = list(_violations(usages, limit, context.result)) if pools else [_without_nodes()]
+        yield ExpectationResult(
+            ExpectationRule.MAX_UTILIZATION,
+            f"at most {limit:g}% of {resource} is requested in {scope}",
+            ("maxUtilization", resource),
+            tuple(violations),
+            pools=tuple(usages),
+        )
+
+
+def _check_resource(resource: str, result: SimulationResult) -> None:
+    """Reject a limit that could never fail, as for a mistyped name."""
+    known = result.utilization_after.resources
+    if known and resource not in known:
+        hint = did_you_mean(resource, known) or f"The nodes have {', '.join(sorted(known))}."
+        raise UsageError(f"cannot limit the utilization of {resource!r}: no node has that resource", hint=hint)
+
+
+def _fullest_first(
+    resource: str, pools: Mapping[NodeGroup, Sequence[str]], result: SimulationResult
+) -> list[PoolUsage]:
+    usages = []
+    for group, nodes in pools.items():
+        usage = result.utilization_after.total(set(nodes)).get(resource)
+        if usage and usage.allocatable:
+            usages.append(PoolUsage(group, nodes, resource, usage))
+    return sorted(usages, key=lambda pool: (-pool.usage.requested_fraction, pool.nodes))
+
+
+def _violations(pools: Sequence[PoolUsage], limit: float, result: SimulationResult) -> Iterator[Violation]:
+    free_percent = float(100 - Decimal(str(limit)))
+    for pool in pools:
+        headroom = PoolHeadroom("", pool.resource, free_percent, (), pool.group)
+        if not falls_short(pool.usage, headroom):
+            continue
+        place = pool_phrase(pool.group.pool, pool.nodes)
+        requested, allocatable = format_sums(pool.resource, (pool.usage.requested, pool.usage.allocatable))
+        verb = "would be" if result.spec.manifests or result.spec.changes else "is"
+        message = (
+            f"{percent_text(pool.usage)} of {pool.resource} {verb} requested {place} "
+            f"({requested} of {allocatable}), above the limit of {limit:g}%"
+        )
+        yield Violation(
+            message,
+            amounts={pool.group.key: pool.usage.requested_fraction},
+            depends_on_placement=True,
+            wording=Wording(message, advice=shortfall_advice(headroom, result, pool.usage, f" {place}")),
+            headroom=headroom,
+        )
+
+
+def _without_nodes() -> Violation:
+    message = "no pool can be measured against the utilization limit, because none has a schedulable node"
+    return Violation(message, wording=Wording(message, advice="Add or uncordon worker nodes"))
+
+
+def pool_phrase(pool: str, nodes: Sequence[str]) -> str:
+    """Return words such as `in pool general`, or `on n1, n2` for nodes without a pool."""
+    return f"in pool {pool}" if pool else f"on {format_names(nodes, 3)}"
+
+
+def percent_text(usage: ResourceUsage) -> str:
+    """Format the requested share, rounded up so that one above a limit never looks equal to it."""
+    return f"{ceil(usage.requested * 1000 / usage.allocatable) / 10:g}%"
+
+
+MAX_UTILIZATION: Final = ExpectationType[Mapping[str, float]](
+    rule="max-utilization",
+    failure="a node pool is too full",
+    key="maxUtilization",
+    description="The requests in each node pool stay within a limit.",
+    schema={
+        "type": "object",
+        "minProperties": 1,
+        "description": "The share of each resource that may be requested in each pool that the release's pods can "
+        "use, or in every pool if there is no release.",
+        "additionalProperties": {"type": "string", "pattern": PERCENTAGE_PATTERN, "examples": ["80%"]},
+    },
+    parse=lambda value, _: {resource: float(limit.strip().removesuffix("%")) for resource, limit in value.items()},
+    check=_check,
+    attributes=("max_utilization",),
+    order=61,
+)
