@@ -111,16 +111,19 @@ def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterato
 
 def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
     """Render what a screen shows, and fold the rest."""
+    if diagnostic.table:
+        yield from _render_block(diagnostic.table)
     visible = replace(
         diagnostic,
         steps=diagnostic.steps if diagnostic.lists_all_steps else with_best_alternatives(diagnostic.steps),
-        other_causes=diagnostic.other_causes[:_MAX_VISIBLE],
+        other_causes=diagnostic.unlisted_causes[:_MAX_VISIBLE],
         doubts=diagnostic.doubts[:_MAX_VISIBLE],
         notes=(),
     )
     yield from _passages([*first_cause_passages(visible), *further_passages(visible)])
     folded = {
-        "more cause": Diagnostic(other_causes=diagnostic.other_causes[_MAX_VISIBLE:]),
+        "more cause": Diagnostic(other_causes=diagnostic.unlisted_causes[_MAX_VISIBLE:]),
+        "detailed cause": Diagnostic(other_causes=diagnostic.listed_causes, table=diagnostic.table),
         "more caveat": Diagnostic(doubts=diagnostic.doubts[_MAX_VISIBLE:]),
         "note": Diagnostic(notes=diagnostic.notes),
     }
@@ -135,7 +138,10 @@ def _diagnostic(diagnostic: Diagnostic) -> Iterator[str]:
 def _passages(passages: Iterable[Sequence[Paragraph]]) -> Iterator[str]:
     for paragraph in chain.from_iterable(passages):
         text = escape_markdown(paragraph.text)
-        yield f"**{escape_markdown(paragraph.lead)}** {text}" if paragraph.lead else _BLOCK_START.sub(r"\\\g<0>", text)
+        if paragraph.lead:
+            yield f"**{escape_markdown(paragraph.lead)}** {text}".rstrip()
+        else:
+            yield _BLOCK_START.sub(r"\\\g<0>", text)
         for edit in paragraph.edits:
             yield _inline_code(edit.location)
             if lines := edit_lines(edit):

@@ -56,10 +56,16 @@ def with_diagnostic(
     if subject.autoscale_hint and not any("autoscale" in fix.kinds for fix in answer.shown_fixes[:1]):
         warnings.append(subject.autoscale_hint)
     diagnostic = replace(diagnostic, warnings=warnings, lists_all_steps=answer.lists_all_fixes)
+    if overview := subject.overview:
+        diagnostic = replace(diagnostic, table=overview.table, closer_look=overview.closer_look)
     if diagnostic.leading_index is not None:
         from kschedctl.reports.diagnostic.fact_tables import with_fact_tables  # only a failure needs it
 
         document = with_fact_tables(document, answer.blocked[diagnostic.leading_index], answer, diagnostic.evidence)
+    elif overview and answer.blocked:
+        from kschedctl.reports.diagnostic.fact_tables import with_refusals
+
+        document = with_refusals(document, answer)
     return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
 
 
@@ -74,9 +80,13 @@ def without_steps(report_document: ReportDocument) -> ReportDocument:
 def _no(
     subject: ScreenSubject, answer: Answer, doubts: Sequence[Caveat], notes: Sequence[Caveat]
 ) -> tuple[Headline, Diagnostic]:
-    from kschedctl.reports.diagnostic.failure import failure_diagnostic  # only a failure needs it
+    from kschedctl.reports.diagnostic.failure import failure_diagnostic, overview_diagnostic  # not for a pass
 
-    text, diagnostic = failure_diagnostic(subject, answer)
+    # If only a blocker makes it a no, and the table has nothing blocked, the total would read as a yes.
+    if subject.overview and (answer.simulated != "yes" or subject.overview.listed):
+        text, diagnostic = subject.result, overview_diagnostic(subject, subject.overview, answer)
+    else:
+        text, diagnostic = failure_diagnostic(subject, answer)
     # What --since has found is evidence already. That it has found nothing is an answer too.
     asked_for = [note for note in notes if note.prominence is Prominence.REQUESTED and not note.blames_changes]
     # A step that edits an operator's pods or workloads would be undone.
@@ -137,7 +147,7 @@ def _yes(
     headline = Headline(Tone.YES, subject.result, subject.short_result, is_qualified=is_qualified)
     diagnostic = Diagnostic(
         evidence=subject.evidence,
-        steps=[*_fix_steps(answer), *subject.steps],
+        steps=_steps_of_yes(subject, answer),
         other_causes=subject.failures,
         doubts=[*_statements(doubts)[1:], *_statements(minor_doubts)],
         notes=_statements(sorted(shown_notes, key=lambda note: note.accepted or not note.next_step)),
@@ -153,6 +163,14 @@ def _yes(
         evidence=[*statement.evidence, *subject.evidence],
         steps=[*diagnostic.steps, *_untested_steps(main_caveat, statement, answer)],
     )
+
+
+def _steps_of_yes(subject: ScreenSubject, answer: Answer) -> Sequence[NextStep]:
+    if subject.overview is None:
+        return [*_fix_steps(answer), *subject.steps]
+    from kschedctl.reports.diagnostic.failure import overview_diagnostic  # most passes are no overview
+
+    return overview_diagnostic(subject, subject.overview, answer).steps
 
 
 def _untested_steps(caveat: Caveat, statement: Statement, answer: Answer) -> list[NextStep]:

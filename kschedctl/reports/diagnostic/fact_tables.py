@@ -33,7 +33,7 @@ def with_fact_tables(
     def fact_tables(*, is_screen: bool) -> list[Block]:
         tables = [
             _evictions_table(answer.blocked),
-            _new_nodes_table(entry, facts, answer, is_screen=is_screen),
+            _new_nodes_table(title_of(entry.workload), facts, answer, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
             records_table(records, evidence, is_screen=is_screen),
         ]
@@ -50,6 +50,18 @@ def with_fact_tables(
         if isinstance(block, FilterTable):  # The command's own title and list of pods say more.
             whole[0] = replace(block, groups=[replace(block.groups[0], reasons=list(worded_rows(facts.nodes)))])
     return replace(document, blocks=[*whole, *others], fact_count=len(whole))
+
+
+def with_refusals(document: ReportDocument, answer: Answer) -> ReportDocument:
+    """Add why the autoscalers add no node to an overview, which has no other facts of single workloads."""
+
+    def extended(blocks: Sequence[Block], *, is_screen: bool) -> Sequence[Block]:
+        table = _new_nodes_table("", WorkloadFacts(), answer, is_screen=is_screen)
+        return [table, *blocks] if table.rows else blocks
+
+    if document.screen_blocks is not None:
+        document = replace(document, screen_blocks=extended(document.screen_blocks, is_screen=True))
+    return replace(document, blocks=extended(document.blocks, is_screen=False))
 
 
 def _nodes_tables(entry: Blocked, facts: WorkloadFacts, *, is_screen: bool) -> Iterator[FilterTable]:
@@ -69,10 +81,10 @@ def _evictions_table(entries: Sequence[Blocked]) -> Table:
     return Table(columns, rows if has_several else [], "row", FACT_ROW_LIMITS)
 
 
-def _new_nodes_table(entry: Blocked, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
+def _new_nodes_table(workload: str, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
     """Tabulate the nodes under way, and each refusal by an autoscaler. Those for other workloads come last."""
     pairs = [(node.pool, _under_way_text(node)) for node in facts.under_way]
-    pairs += _refusals(title_of(entry.workload), answer)
+    pairs += _refusals(workload, answer)
     rows = [
         Row([NodeNames.from_names(pools), clipped_message(text) if is_screen else text])
         for text, pools in group_pairs((text, pool) for pool, text in pairs).items()

@@ -13,7 +13,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
 from kschedctl.reports.diagnostic.next_step import step_of_fix
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
@@ -46,6 +46,31 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
         awaits_nodes=awaits_nodes,
         leading_index=answer.blocked.index(first.entries[0]) if first.entries else None,
     )
+
+
+def overview_diagnostic(subject: ScreenSubject, overview: OverviewForm, answer: Answer) -> Diagnostic:
+    """Return what follows a total and its table. The causes that the table lacks come before those that it has."""
+    causes = stated_causes(subject, answer)
+    fixes = answer.shown_fixes
+    served = _served_cause(causes, overview.step_for, subject) if overview.step_for else None
+    listed = set(overview.listed)
+    statements = []
+    for cause in causes:
+        statement = replace(cause.statement, step=None) if cause is served else _with_own_step(cause, served, fixes)
+        is_listed = bool(cause.entries) and listed.issuperset(entry.workload for entry in cause.entries)
+        statements.append(replace(statement, is_tabulated=is_listed or statement.is_tabulated))
+    return Diagnostic(
+        evidence=subject.evidence,
+        warnings=since_sentences(answer.caveats),
+        steps=_steps(served, fixes, subject, answer) if served else [*subject.steps, *map(step_of_fix, fixes)],
+        other_causes=sorted(statements, key=lambda statement: statement.is_tabulated),
+        details=list(setting_rows(answer.blocked)),
+    )
+
+
+def _served_cause(causes: Sequence[StatedCause], entry: Blocked, subject: ScreenSubject) -> StatedCause:
+    alone = stated_causes(subject, Answer(simulated="no", blocked=[entry]))
+    return next(cause for cause in (*causes, *alone) if entry in cause.entries)
 
 
 def _history(cause: StatedCause, fixes: Sequence[FixReport], caveats: Sequence[Caveat]) -> list[str]:
@@ -96,7 +121,8 @@ def _steps(
 ) -> list[NextStep]:
     """Return the steps for the cause in the headline. Tested ones come first, unless they only work around it."""
     fixes = _fixes_for(cause, all_fixes)
-    tested = _without_repeats([_tested_step(cause, fix, answer) for fix in fixes])
+    scope = subject.overview.step_scope if subject.overview else ""
+    tested = _without_repeats([_tested_step(cause, fix, answer, scope) for fix in fixes])
     own = cause.statement.located_step
     if own is None:
         return [*tested, *subject.steps]
@@ -117,10 +143,10 @@ def _steps(
     return [*tested, *(alternatives if lacks_harmless_way else ()), *subject.steps]
 
 
-def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer) -> NextStep:
+def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str) -> NextStep:
     """Show a fix below a cause's headline, and mark the actions that are for workloads with another cause."""
     fix = _starting_at(cause, fix)
-    step = step_of_fix(fix)
+    step = step_of_fix(fix, scope)
     if len(fix.steps) < 2 or not cause.entries:
         return step
     others = {entry.workload for entry in answer.blocked} - cause.workloads
@@ -191,11 +217,11 @@ def _only_works_around(fix: FixReport, cause: StatedCause) -> bool:
     return cause.step_comes_first and changed.isdisjoint(setting.object for setting in entry.cause.settings[:1])
 
 
-def _with_own_step(cause: StatedCause, first: StatedCause, fixes: Sequence[FixReport]) -> Statement:
+def _with_own_step(cause: StatedCause, first: StatedCause | None, fixes: Sequence[FixReport]) -> Statement:
     """Give a further cause its fix, unless the step for the first one removes it too."""
     statement = replace(cause.statement, evidence=[*change_sentences(cause.entries), *cause.statement.evidence])
     own_fixes = [fix for fix in _fixes_for(cause, fixes) if not fix.is_workaround]
     if not own_fixes:
         return statement
-    is_covered = own_fixes[:1] == _fixes_for(first, fixes)[:1]
+    is_covered = first is not None and own_fixes[:1] == _fixes_for(first, fixes)[:1]
     return replace(statement, step=None if is_covered else step_of_fix(own_fixes[0]))

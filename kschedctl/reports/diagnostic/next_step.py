@@ -30,8 +30,8 @@ _ASSUMPTIONS: Final = {
 }
 
 
-def step_of_fix(fix: FixReport) -> NextStep:
-    """Return the instructions of a fix with the commands and edits that were tested."""
+def step_of_fix(fix: FixReport, scope: str = "") -> NextStep:
+    """Return the instructions of a fix with the commands and edits that were tested. See `proof_label` for `scope`."""
     actions = [_action(step) for step in fix.steps]
     limits = list(proof_limits(fix))
     if fix.kinds == [FixKind.UNCORDON]:
@@ -39,7 +39,7 @@ def step_of_fix(fix: FixReport) -> NextStep:
         limits[:0] = [sentence for action in actions for sentence in action.price]
     return NextStep(
         actions or [StepAction(fix.text)],
-        proof_label(fix),
+        proof_label(fix, scope),
         limits,
         is_disruptive=bool(fix.losses),
         is_withheld=fix.destroys_data,
@@ -47,14 +47,20 @@ def step_of_fix(fix: FixReport) -> NextStep:
     )
 
 
-def proof_label(fix: FixReport) -> str:
-    """Say in a few words how far a fix is tested, and with which option if the question lacks that."""
-    return f"{_test_extent(fix)} with --autoscale" if fix.implies_autoscale else _test_extent(fix)
+def proof_label(fix: FixReport, scope: str = "") -> str:
+    """Say in a few words how far a fix is tested, and with which option if the question lacks that.
+
+    `scope` names what it was sought for, such as `pool data`. It appears only if the fix removes that cause.
+    """
+    extent = _test_extent(fix, scope)
+    return f"{extent} with --autoscale" if fix.implies_autoscale else extent
 
 
-def _test_extent(fix: FixReport) -> str:
+def _test_extent(fix: FixReport, scope: str) -> str:
     if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
         return "partly tested"
+    if fix.proof == "partial" and fix.removes_cause and scope:
+        return f"tested for {scope}"
     if fix.proof == "partial" and fix.removes_cause and not fix.remaining:
         return f"tested for {short_name(fix.helps[0])}" if len(fix.helps) == 1 else "tested for this cause"
     return "tested for one pod" if fix.proof == "one-pod" else "tested"

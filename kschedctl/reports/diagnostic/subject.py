@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
 
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.layout.diagnostic import NextStep, Statement
+from kschedctl.reports.layout.diagnostic import CloserLook, NextStep, Statement
+from kschedctl.reports.layout.table import Table
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SimulatedAnswer
 from kschedctl.sources.completeness import PARTIAL_INPUT
 
@@ -63,6 +64,27 @@ def counts_all_pods(cluster: ClusterSummary) -> bool:
     return not cluster.changes and doubts.isdisjoint((*PARTIAL_INPUT, "no-pods"))
 
 
+class OverviewForm(Struct, frozen=True, kw_only=True):
+    """The form of an answer about many things: a total, a table, up to three sentences and one step.
+
+    The subject's `result` is the total, also of a no, and its `evidence` has the sentences.
+
+    Attributes:
+        table: The command's table, the worst row first. Leave it out of the document's blocks.
+        listed: The blocked workloads that the table covers. Other causes and blockers are stated below the step.
+        step_for: The workload whose cause the step removes, by one of the answer's fixes or the cause's own advice.
+            It need not be among the answer's blocked ones. Without it, the subject's `steps` come first.
+        step_scope: What that step is tested for unless it makes the whole question pass, such as `pool data`.
+        closer_look: The command for another row.
+    """
+
+    table: Table
+    listed: Collection[NamedObject] = ()
+    step_for: Blocked | None = None
+    step_scope: str = ""
+    closer_look: CloserLook | None = None
+
+
 class ScreenSubject(Struct, frozen=True, kw_only=True):
     """A command's question and result in its own words. None of the clauses has a full stop.
 
@@ -85,6 +107,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
         first_obstacle: What the user would run into before any of the causes. It leads the screen of a no.
+        overview: Set if the answer leads with a total and a table, and not with one workload.
     """
 
     result: str
@@ -103,6 +126,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()
     first_obstacle: Statement | None = None
+    overview: OverviewForm | None = None
 
 
 class Answer(Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import Approach
+from kschedctl.reports.layout.table import Table
 
 
 class ShownEdit(Struct, frozen=True):
@@ -102,6 +103,13 @@ class Statement(Struct, frozen=True):
         return replace(self.step, actions=[replace(first, edits=[ShownEdit(self.location)]), *others])
 
 
+class CloserLook(Struct, frozen=True):
+    """A command that shows one row of an overview in detail."""
+
+    command: str
+    label: str = "For another"
+
+
 class Diagnostic(Struct, frozen=True):
     """What follows a headline.
 
@@ -117,6 +125,8 @@ class Diagnostic(Struct, frozen=True):
         lists_all_steps: Whether the user has asked for every alternative in full.
         awaits_nodes: Whether the headline says that the failure lasts only until an autoscaler adds nodes.
         leading_index: The position of the headline's workload among the blocked ones, if it names one.
+        table: In an overview, the table between the headline and the evidence.
+        closer_look: In an overview, what follows the steps.
     """
 
     evidence: Sequence[str] = ()
@@ -130,6 +140,18 @@ class Diagnostic(Struct, frozen=True):
     lists_all_steps: bool = False
     awaits_nodes: bool = False
     leading_index: int | None = None
+    table: Table | None = None
+    closer_look: CloserLook | None = None
+
+    @property
+    def unlisted_causes(self) -> list[Statement]:
+        """The further causes that have no row in `table`."""
+        return [cause for cause in self.other_causes if not (self.table and cause.is_tabulated)]
+
+    @property
+    def listed_causes(self) -> list[Statement]:
+        """The causes that have a row in `table`, so that their details can be folded."""
+        return [cause for cause in self.other_causes if self.table and cause.is_tabulated]
 
     def with_all_commands(self) -> Diagnostic:
         """Return the diagnostic for a user who has asked to see the withheld commands too."""

@@ -14,6 +14,7 @@ from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, ShownEdit,
 OTHER_CAUSE: Final = "Also"
 DOUBT: Final = "Uncertain"
 NOTE: Final = "Note"
+_LISTED_CAUSE: Final = "Cause"
 
 
 class Paragraph(Struct, frozen=True):
@@ -32,15 +33,22 @@ def first_cause_passages(diagnostic: Diagnostic) -> list[list[Paragraph]]:
     """Return all that supports the headline, and every step for it. A passage is paragraphs that belong together."""
     passages = [evidence_paragraphs(diagnostic.evidence, diagnostic.warnings)]
     passages += (step_paragraphs(step, "Or" if index else "Next step") for index, step in enumerate(diagnostic.steps))
-    if diagnostic.acceptance:
-        passages.append([Paragraph(diagnostic.acceptance)])
+    passages.append(list(closing_paragraphs(diagnostic)))
     return list(filter(None, passages))
+
+
+def closing_paragraphs(diagnostic: Diagnostic) -> Iterator[Paragraph]:
+    """Yield what follows the steps."""
+    if diagnostic.acceptance:
+        yield Paragraph(diagnostic.acceptance)
+    if look := diagnostic.closer_look:
+        yield Paragraph("", f"{look.label}:", [look.command])
 
 
 def further_passages(diagnostic: Diagnostic) -> list[list[Paragraph]]:
     """Return a passage for each other cause, doubt and note."""
     return [
-        _statement_paragraphs(label, statement)
+        _statement_paragraphs(_LISTED_CAUSE if diagnostic.table and statement.is_tabulated else label, statement)
         for label, statements in labeled_statements(diagnostic)
         for statement in statements
     ]

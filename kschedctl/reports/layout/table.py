@@ -94,7 +94,17 @@ class FractionCell(Struct, frozen=True):
         return self.text
 
 
-Cell = str | int | NodeNames | FractionCell | Tone
+class TonedCell(Struct, frozen=True):
+    """Text that writers color by its tone. It must say as much without the color."""
+
+    text: str
+    tone: Tone
+
+    def __str__(self) -> str:
+        return self.text
+
+
+Cell = str | int | NodeNames | FractionCell | TonedCell | Tone
 
 
 class Row(Struct, frozen=True):

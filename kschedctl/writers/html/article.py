@@ -51,10 +51,15 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
         for passage in first_cause_passages(replace(diagnostic, steps=with_best_alternatives(diagnostic.steps)))
     ]
     panels += _further_panels(diagnostic)
+    if diagnostic.table:
+        panels.insert(0, render_block(diagnostic.table))
     if document.is_index:
         return element("article", *_header(document), *map(render_block, blocks), *panels, class_="index")
     pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
-    if pool_chart is None:
+    if diagnostic.table:
+        pool_chart, leading_blocks = None, facts
+        summary = element("div", *panels, *map(render_block, facts), class_="summary")
+    elif pool_chart is None:
         main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)
         leading_blocks = facts or ([main_table] if main_table and document.diagnostic else blocks[:1])
         summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary capped")
@@ -83,7 +88,7 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
 def _further_panels(diagnostic: Diagnostic) -> Iterator[Markup]:
     """Render the first of the other causes, of the doubts and of the notes, and fold the rest of each."""
     lists = {
-        "more cause": Diagnostic(other_causes=diagnostic.other_causes),
+        "more cause": Diagnostic(other_causes=diagnostic.unlisted_causes),
         "more caveat": Diagnostic(doubts=diagnostic.doubts),
         "more note": Diagnostic(notes=diagnostic.notes),
     }
@@ -92,6 +97,8 @@ def _further_panels(diagnostic: Diagnostic) -> Iterator[Markup]:
         yield from panels[:_MAX_VISIBLE]
         if folded := panels[_MAX_VISIBLE:]:
             yield element("details", element("summary", plural(len(folded), noun)), *folded)
+    if listed := further_passages(Diagnostic(other_causes=diagnostic.listed_causes, table=diagnostic.table)):
+        yield element("details", element("summary", plural(len(listed), "detailed cause")), *map(_passage, listed))
 
 
 def _passage(paragraphs: Sequence[Paragraph]) -> Markup:

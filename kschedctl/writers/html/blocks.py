@@ -23,7 +23,7 @@ from kschedctl.reports.layout.document import (
 )
 from kschedctl.reports.layout.node_names import LocatedNode, count_by_pool_or_zone
 from kschedctl.reports.layout.output_media import OutputMedium
-from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Table
+from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.writers.headings import sentence_case
 from kschedctl.writers.html.elements import Markup, element, preformatted, text
@@ -162,6 +162,8 @@ def _render_cell(column: Column, cell: Cell, *, has_bars: bool) -> Markup:
             return element("td", fraction_bar(cell, align_with_bars=has_bars), class_=css_class, data_value=sort_value)
         case NodeNames():
             return element("td", _node_names([name + suffix for name, suffix in cell.entries]), class_=css_class)
+        case TonedCell():
+            return element("td", element("span", cell.text, class_=cell.tone.value), class_=css_class)
         case Tone():
             return element("td", element("span", _MARKS[cell], class_=f"mark {cell.value}"))
         case _:

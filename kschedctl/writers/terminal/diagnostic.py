@@ -37,20 +37,25 @@ class ScreenLimits(NamedTuple):
         causes: The further causes that are stated. Of the others, only the workloads are named.
         step_rows: The rows that the next step may take with its commands.
         counts_findings: Whether one line counts the further causes, doubts and notes, and no second step is shown.
+        table_rows: The rows of an overview's table.
     """
 
     entries: int
     causes: int = _MAX_STATEMENTS
     step_rows: int = 17
     counts_findings: bool = False
+    table_rows: int = 16
 
 
 def screen_passages(
     diagnostic: Diagnostic, width: int, limits: ScreenLimits, wide_command: str
 ) -> list[list[Paragraph]]:
     """Return the default view. `wide_command` prints the whole of it."""
-    evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, limits.entries)], width)
-    if limits.counts_findings:
+    if diagnostic.table:
+        evidence: Sequence[str] = list(map(clipped, diagnostic.evidence[:_MAX_SENTENCES]))
+    else:
+        evidence = _leading_sentences(diagnostic.evidence[: min(_MAX_SENTENCES, limits.entries)], width)
+    if limits.counts_findings or (diagnostic.table and not diagnostic.lists_all_steps):
         diagnostic = replace(diagnostic, steps=diagnostic.steps[:1])
     passages = [
         paragraphs.evidence_paragraphs(evidence, diagnostic.warnings),
@@ -75,8 +80,7 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
     if diagnostic.lists_all_steps:
         for index, step in enumerate(diagnostic.steps):
             yield from paragraphs.step_paragraphs(step, "Or" if index else "Next step")
-        return
-    if diagnostic.steps:
+    elif diagnostic.steps:
         first, *others = diagnostic.steps
         whole = paragraphs.step_paragraphs(first)
         is_pasteable = any(
@@ -87,8 +91,7 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
         else:
             _, *alternatives = with_best_alternatives([first, *(step for step in others if len(step.actions) == 1)])
             yield from [*whole, *map(paragraphs.brief_alternative, alternatives)]
-    if diagnostic.acceptance:
-        yield Paragraph(diagnostic.acceptance)
+    yield from paragraphs.closing_paragraphs(diagnostic)
 
 
 def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:
@@ -138,6 +141,9 @@ def passage_lines(passage: Iterable[Paragraph], width: int) -> Iterator[Text]:
         first_line.stylize(
             "bold yellow" if paragraph.lead.startswith(paragraphs.DOUBT) else "bold", 0, len(paragraph.lead)
         )
+        if not paragraph.text and len(paragraph.commands) == 1 and len(f"{text} {paragraph.commands[0]}") <= width:
+            yield first_line.append(" ").append(safe_text(paragraph.commands[0]), "cyan")
+            continue
         yield first_line
         yield from later_lines
         for edit in paragraph.edits:

@@ -18,6 +18,7 @@ from rich.style import Style
 from rich.text import Text
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.document import (
     CAVEAT_LABEL,
     Checklist,
@@ -60,6 +61,9 @@ _LIMITS_FOR_TABLES: Final = (
     *map(ScreenLimits, (12, 8, 5, 4)),
     *(ScreenLimits(entries, step_rows=8, counts_findings=True) for entries in (8, 5, 4, 3, 2, 1)),
 )
+_LIMITS_FOR_OVERVIEWS: Final = (*map(ScreenLimits, (12, 8, 5, 4, 3, 2)), ScreenLimits(2, step_rows=8))
+_MIN_OVERVIEW_ROWS: Final = 5
+_STEP_START_LINES: Final = 3
 _COLOR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _MAX_CHANGES_LINES: Final = 1
 _MARKS: Final = MappingProxyType(
@@ -135,6 +139,8 @@ def _document_parts(
     if (diagnostic := document.diagnostic) is not None:
         if medium is OutputMedium.WIDE:
             diagnostic = diagnostic.with_all_commands()
+        if diagnostic.table:
+            yield from _spaced_block(diagnostic.table, display, medium)
         yield from _spaced_passages([*first_cause_passages(diagnostic), *further_passages(diagnostic)], display)
         blocks = [FactList.from_pairs(diagnostic.details), FactList([], is_separate=True), *blocks]
     for block in blocks_for_medium(blocks, medium):
@@ -150,13 +156,40 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
     if document.diagnostic is not None and document.diagnostic.lists_all_steps:
         return render_to_string(_screen_parts(document, display, _LIMITS[0]), display)
     standard = replace(display, width=max(display.width, SCREEN_WIDTH))
-    max_lines = SCREEN_LINES if document.verdict.display_tone is Tone.YES else TALL_SCREEN_LINES
-    for limits in _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS:
+    for limits in _limits_to_try(document, standard):
         text = render_to_string(_screen_parts(document, standard, limits), standard)
-        lines = _COLOR_CODE.sub("", text).splitlines()
-        if sum(ceil(cell_len(line) / standard.width) or 1 for line in lines) <= max_lines:
+        if _height(text, standard) <= _max_height(document):
             break
     return text if standard == display else render_to_string(_screen_parts(document, display, limits), display)
+
+
+def _max_height(document: ReportDocument) -> int:
+    return SCREEN_LINES if document.verdict.display_tone is Tone.YES else TALL_SCREEN_LINES
+
+
+def _height(text: str, display: DisplayOptions) -> int:
+    return sum(ceil(cell_len(line) / display.width) or 1 for line in _COLOR_CODE.sub("", text).splitlines())
+
+
+def _limits_to_try(document: ReportDocument, display: DisplayOptions) -> Sequence[ScreenLimits]:
+    """Give an overview's table its rows first: all that leave the start of the step on the first screen."""
+    diagnostic = document.diagnostic
+    if diagnostic is None or diagnostic.table is None:
+        return _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS
+    sentences = Diagnostic(diagnostic.evidence, diagnostic.warnings, table=diagnostic.table)
+    above_step = replace(document, diagnostic=sentences, screen_blocks=(), header_line="", changes=())
+    shortest = _LIMITS_FOR_OVERVIEWS[-1]
+
+    def height(part: ReportDocument, rows: int) -> int:
+        parts = _screen_parts(part, display, shortest._replace(table_rows=rows))
+        return _height(render_to_string(parts, display), display)
+
+    rows = min(len(diagnostic.table.rows), shortest.table_rows)
+    while rows > _MIN_OVERVIEW_ROWS and (
+        height(above_step, rows) > SCREEN_LINES - _STEP_START_LINES or height(document, rows) > _max_height(document)
+    ):
+        rows -= 1
+    return [limits._replace(table_rows=rows) for limits in _LIMITS_FOR_OVERVIEWS]
 
 
 def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: ScreenLimits) -> Iterator[RenderableType]:
@@ -165,6 +198,8 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
     width = max(display.width, SCREEN_WIDTH) - _INDENT
     headline = replace(document.verdict, text=clipped(document.verdict.text))
     yield from _head(replace(document, verdict=headline), display, medium)
+    if table := document.diagnostic.table:
+        yield from _spaced_block(_shortened(replace(table, limits={}), limits.table_rows), display, medium)
     yield from _spaced_passages(screen_passages(document.diagnostic, width, limits, display.wide_command), display)
     for block in blocks_for_medium(
         document.blocks if document.screen_blocks is None else document.screen_blocks, medium

@@ -13,7 +13,8 @@ from rich.text import Text
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.layout.output_media import OutputMedium
-from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Row, Table
+from kschedctl.reports.layout.table import Cell, CellKind, Column, FractionCell, NodeNames, Row, Table, TonedCell
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import upper_case
@@ -21,6 +22,7 @@ from kschedctl.writers.terminal.columns import GAP, TextColumn, render_columns
 from kschedctl.writers.terminal.long_names import first_node_width, fit_names, node_cells, short_names
 from kschedctl.writers.terminal.wrapping import split_at_separators
 
+_TONE_STYLES: Final = {Tone.YES: "green", Tone.NO: "red", Tone.MIXED: "yellow", Tone.PLAIN: ""}
 _NONE: Final = "<none>"
 _BAR_WIDTH: Final = 10
 _MIN_WIDTH: Final = 12
@@ -91,6 +93,13 @@ class _ColumnData(Struct, frozen=True):
     def is_constant(self) -> bool:
         """Whether all cells are equal."""
         return len(set(self.texts)) == 1
+
+    @property
+    def styles(self) -> list[str]:
+        """The color of each cell."""
+        if self.column.highlight_nonzero:
+            return ["red" if cell != 0 else "" for cell in self.cells]
+        return [_TONE_STYLES[cell.tone] if isinstance(cell, TonedCell) else "" for cell in self.cells]
 
     @property
     def has_bars(self) -> bool:
@@ -230,8 +239,7 @@ def _render_as_columns(
             ]
             text_columns.append(TextColumn(title, max(_BAR_WIDTH, len(title)), bars))
             title = ""
-        cell_styles = ["red" if cell != 0 else "" for cell in data.cells] if data.column.highlight_nonzero else []
-        text_columns.append(TextColumn(title, width, column, data.column.kind is CellKind.NUMBER, cell_styles))
+        text_columns.append(TextColumn(title, width, column, data.column.kind is CellKind.NUMBER, data.styles))
     return render_columns(text_columns, ["bold" if row.is_highlighted else "" for row in rows])
 
 
