@@ -17,7 +17,7 @@ from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSub
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Blocked, Caveat
 
 
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
