@@ -6,7 +6,10 @@ model tries many more, so its proposals keep a margin and seldom fail their veri
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from itertools import compress
 from typing import Final
 
 import numpy as np
@@ -43,21 +46,16 @@ class EstimatedRisk(Struct, frozen=True):
     """What seems to fail with a plan.
 
     Attributes:
-        share: The fraction of the orders in which something fails.
         event: What fails first: a drain, a node loss or a rollout.
         limit: What is lacking, such as `cpu`.
+        needs_bad_luck: Whether other orders pass, so that a simulation can do so without contradicting the model.
         lost_nodes: The nodes whose loss fails, the most frequent first.
     """
 
-    share: float
     event: DisruptionKind
     limit: str
+    needs_bad_luck: bool
     lost_nodes: tuple[str, ...] = ()
-
-    @property
-    def needs_bad_luck(self) -> bool:
-        """Whether a simulation can pass without contradicting the model."""
-        return self.share < _PLAIN_FAILURE
 
     @property
     def event_name(self) -> str:
@@ -67,7 +65,7 @@ class EstimatedRisk(Struct, frozen=True):
     @property
     def text(self) -> str:
         """A clause that names no workload, since the model cannot tell which one is hit."""
-        return f"a {self.event_name} would fail about {self.share:.0%} of the time ({self.limit})"
+        return f"a {self.event_name} may fail ({self.limit}, estimated)"
 
 
 class RiskEstimator:
@@ -92,26 +90,44 @@ class RiskEstimator:
             for pod in np.flatnonzero(self._accepted == 0).tolist()
         )
         self._protected_kinds = list(group_pairs(kinds).values())
+        self._drained = lru_cache(2)(self._drain)
 
-    def risk(self, leaving: Sequence[str], orders: int, copied: Sequence[str] = ()) -> EstimatedRisk | None:
+    def risk_of_removal(self, gone: tuple[str, ...], leaving: Sequence[str], orders: int) -> EstimatedRisk | None:
+        """Return what seems to fail if some nodes are removed after others, whose drains are not repeated."""
+        after = self._drained(gone, orders).drained(self._rows(leaving))
+        return self._first_risk(Packing(self.model, orders), after)
+
+    def risk_of_move(self, copied: Sequence[str], leaving: Sequence[str], orders: int) -> EstimatedRisk | None:
         """Return what seems to fail if a node like each of the `copied` is added, and the `leaving` are drained."""
-        model = self.model.with_copies([self.model.row_of[name] for name in copied]) if copied else self.model
-        today = Packing(model, orders)
-        after = today.drained([model.row_of[name] for name in leaving], range(len(self.model.names), len(model.names)))
-        fails = np.zeros(orders, bool)
-        first = None
-        losses = np.zeros(len(model.names), np.int64)
+        today = Packing(self.model.with_copies(self._rows(copied)), orders)
+        new_rows = range(len(self.model.names), len(today.model.names))
+        return self._first_risk(today, today.drained(self._rows(leaving), new_rows))
+
+    def stuck_nodes(self, names: Sequence[str]) -> Iterator[str]:
+        """Yield the nodes whose pods seem not to fit elsewhere, even if all other nodes stay."""
+        for start in range(0, len(names), MANY_ORDERS):
+            batch = names[start : start + MANY_ORDERS]
+            is_lost = np.array(self._rows(batch))[:, None] == np.arange(len(self.model.names))
+            after = Packing(self.model, len(batch)).after_loss(is_lost)
+            yield from compress(batch, (after.host == NO_NODE).any(axis=1))
+
+    def _drain(self, names: tuple[str, ...], orders: int) -> Packing:
+        return Packing(self.model, orders).drained(self._rows(names))
+
+    def _rows(self, names: Sequence[str]) -> list[int]:
+        return [self.model.row_of[name] for name in names]
+
+    def _first_risk(self, today: Packing, after: Packing) -> EstimatedRisk | None:
         for event, packing, is_pending, lost_rows in self._trials(today, after):
-            failed_orders = is_pending.any(axis=1)
-            fails |= failed_orders
-            if first is None and fails.any():
-                first = event, packing.limit_name(*np.argwhere(is_pending)[0])
-            if lost_rows is not None:
-                np.add.at(losses, lost_rows[failed_orders], 1)
-            if fails.all():
-                break
-        lost_nodes = tuple(model.names[row] for row in np.argsort(-losses, kind="stable") if losses[row])
-        return first and EstimatedRisk(float(fails.mean()), *first, lost_nodes)
+            if (fails := is_pending.any(axis=1)).any():
+                losses = Counter(() if lost_rows is None else lost_rows[fails].tolist())
+                return EstimatedRisk(
+                    event,
+                    packing.limit_name(*np.argwhere(is_pending)[0]),
+                    needs_bad_luck=bool(fails.mean() < _PLAIN_FAILURE),
+                    lost_nodes=tuple(after.model.names[row] for row, _ in losses.most_common()),
+                )
+        return None
 
     def _trials(self, today: Packing, after: Packing) -> Iterator[tuple[DisruptionKind, Packing, Mask, Ints | None]]:
         """Yield each event with its result, the pods that it fails, bool (S, P), and any lost node of each order."""

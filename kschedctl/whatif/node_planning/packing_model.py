@@ -137,7 +137,7 @@ class Packing:
         after.is_open[:, list(rows)] = False
         turn = np.zeros(len(self.model.names), np.int64)
         turn[list(rows)] = np.arange(1, len(rows) + 1)
-        orders, pods = turn[self.host].nonzero()
+        orders, pods = (turn[self.host] * (self.host != NO_NODE)).nonzero()
         after._schedule(orders, pods, turn[self.host[orders, pods]])
         return after
 

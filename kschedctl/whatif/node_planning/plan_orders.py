@@ -1,29 +1,43 @@
 """The orders of events in which a plan that drains nodes is verified, for `--shrink` and `--replace-pool` alike.
 
-In each order, the drains are simulated, and then every required loss and every restart that no proof covers. A plan
-that must survive a loss gets all orders, whatever they cost.
+In each order, the drains are simulated, and then every required loss and every restart that no proof covers. Only the
+first order includes the pools that the plan does not reach. A plan that must survive a loss gets all orders, whatever
+they cost.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import cache, cached_property
+from itertools import compress
+from typing import Final, TypeVar
 
+from msgspec.structs import replace
+
+from kschedctl.parallel.forks import forked_map
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.cuts import Cut, OrderBudget
 from kschedctl.whatif.orders import can_repeat
-from kschedctl.whatif.risks.new_risks import RestartCheck
+from kschedctl.whatif.reach import reached_nodes
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult
 
 _ORDERS: Final = 12
 _CYCLES_PER_RESTART: Final = 4
-_LATER_ROLLOUTS: Final = 300
-"""How many rollouts move pods before the restarts are tried, over all orders."""
+_ROLLED_PODS: Final = 1000
+"""How many pods later rollouts move before the restarts are tried, over all orders."""
+_SECONDS_PER_POD: Final = 0.001
+"""Decides only whether other processes help."""
+
+_T = TypeVar("_T")
 
 
 class PlanOrders:
-    """The orders other than that of the input, whose result is `first`.
+    """The orders other than that of the input, in which a plan for some `nodes` has the result `first`.
 
     Attributes:
         all: Those for a plan that must survive a loss.
@@ -32,8 +46,16 @@ class PlanOrders:
     """
 
     def __init__(
-        self, subject: str, first: SimulationResult, options: SchedulingOptions, restarts: RestartCheck
+        self,
+        subject: str,
+        first: SimulationResult,
+        nodes: Sequence[str],
+        options: SchedulingOptions,
+        restarts: RestartCheck,
     ) -> None:
+        self._first = first
+        self._nodes = nodes
+        self._jobs = options.jobs
         self._restarts = restarts
         session = first.base_session
         count = (options.orders or _ORDERS) if can_repeat(session, options, first.spec) else 1
@@ -43,9 +65,35 @@ class PlanOrders:
         cycles = len(first.tasks) + size * _CYCLES_PER_RESTART
         self.affordable = self.all[: budget.take(subject, count, cycles, is_roomy=first.is_roomy) - 1]
         self.cuts: tuple[Cut, ...] = budget.cuts
-        self._with_rollouts = self.all[: _LATER_ROLLOUTS // size]
+        self._with_rollouts = self.all[: _ROLLED_PODS // max(len(session.loaded_pods), 1)]
+
+    def first_problem(self, orders: Sequence[EventOrder], problem_in: Callable[[EventOrder], _T]) -> _T | None:
+        """Return the problem of the first order that has one. One that another process finds is repeated here."""
+        problem_here = cache(problem_in)
+        session = self._first.base_session
+        jobs = self._jobs if session.is_self_contained else 1
+        seconds_each = _SECONDS_PER_POD * len(session.loaded_pods)
+        with closing(forked_map(lambda order: bool(problem_here(order)), orders, jobs, seconds_each)) as fails:
+            failing_order = next(compress(orders, fails), None)
+        return None if failing_order is None else problem_here(failing_order)
+
+    @cached_property
+    def _unreached(self) -> frozenset[str]:
+        reached = reached_nodes(self._restarts.before, self._first.simulator, nodes=self._nodes)
+        return frozenset(node.name for node in self._first.api_state.nodes) - reached
+
+    def fatal_failure(self, survival: FailureTolerance, moved: Simulator, order: EventOrder) -> FatalFailure | None:
+        """Return a required loss that the cluster does not survive after the drains of one order."""
+        if not survival.is_required:
+            return None
+        survival = replace(survival, unreached=self._unreached) if order in self.all else survival
+        return next(survival.fatal_failures(moved), None)
+
+    def broken_restart(self, moved: Simulator, order: EventOrder) -> BrokenRestart | None:
+        """Return a restart that fails only after the drains of one order."""
+        return self._restarts.first_broken(moved, self._unreached if order in self.all else frozenset())
 
     def let_time_pass(self, moved: Simulator, order: EventOrder) -> None:
         """Roll out all Deployments. Among few workloads, each rollout shifts the gaps that a surge pod needs."""
         if order in self._with_rollouts:
-            self._restarts.roll_out_all(moved, order)
+            self._restarts.roll_out_all(moved, order, self._unreached)

@@ -40,4 +40,6 @@ class CountEstimator:
             staying = pool.hardest_to_drain([node for node in self._suitable if zone_of(node) == zone], size)
             kept.update(node.name for node in staying)
             added += [self._samples[zone]] * (size - len(staying))
-        return self._estimator.risk([node.name for node in pool.members if node.name not in kept], orders, added)
+        return self._estimator.risk_of_move(
+            added, [node.name for node in pool.members if node.name not in kept], orders
+        )

@@ -14,9 +14,9 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.node_planning.bisection import first_passing, passing_between
+from kschedctl.whatif.node_planning.bisection import first_passing, last_passing
 from kschedctl.whatif.node_planning.estimated_risk import FEW_ORDERS, MANY_ORDERS, EstimatedRisk, RiskEstimator
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.packing_model import PackingModel
 from kschedctl.whatif.node_planning.removal_check import (
     RemovalCheck,
     failure_reason,
@@ -46,7 +46,7 @@ class RemovalProposal:
     Attributes:
         candidates: The nodes with a price, in the order of preference.
         stuck: Those that the model cannot empty even if all others stay.
-        risk: Returns what seems to fail without some nodes, in a number of orders.
+        risk: See `RiskEstimator.risk_of_removal`.
     """
 
     def __init__(self, today: Simulator, prices: Mapping[str, float], tolerance: FailureTolerance) -> None:
@@ -56,10 +56,10 @@ class RemovalProposal:
         self._model = model = PackingModel(today)
         self._needs_margin = tolerance.is_required
         self._pod_counts = Counter(model.names[row] for row in model.host.tolist())
-        self.risk = cache(RiskEstimator(today, model, tolerance).risk)
+        estimator = RiskEstimator(today, model, tolerance)
+        self.risk = cache(estimator.risk_of_removal)
         self.candidates = sorted(prices, key=lambda name: (self._pod_counts[name], name))
-        packing = Packing(model, 1)
-        self.stuck = {name for name in prices if NO_NODE in packing.drained([model.row_of[name]]).host}
+        self.stuck = set(estimator.stuck_nodes(self.candidates))
 
     def nodes(self) -> list[str]:
         """Remove as many nodes of each pool and size as pass, starting with the highest price per cpu."""
@@ -82,12 +82,12 @@ class RemovalProposal:
 
     def _removable_count(self, order: Sequence[str], chosen: Sequence[str]) -> int:
         def risk_with(orders: int, kept: int) -> EstimatedRisk | None:
-            return self.risk((*chosen, *order[: len(order) - kept]), orders) if kept < len(order) else None
+            return self.risk(tuple(chosen), tuple(order[: len(order) - kept]), orders)
 
         orders = MANY_ORDERS if self._needs_margin else FEW_ORDERS
         if risk_with(FEW_ORDERS, len(order) - 1) or risk_with(orders, len(order) - 1):
             return 0  # which is the usual result after the first kind
-        kept = passing_between(partial(risk_with, FEW_ORDERS), -1, len(order) - 1)
+        kept = last_passing(partial(risk_with, FEW_ORDERS), len(order) - 1, 0)
         return len(order) - (first_passing(partial(risk_with, orders), kept, len(order) - 1) or 0)
 
     def _largest_zone_first(self, names: Sequence[str], chosen: Sequence[str]) -> list[str]:
@@ -182,11 +182,12 @@ class VerifiedRemovals:
 
     def _reason_to_keep(self, name: str) -> KeepReason:
         """Prefer a simulated reason. One that the model finds only in some orders counts without a simulation."""
-        with (self.drained.simulator if self.drained else self._proposal.today).fork() as fork:
+        settled = self.drained.simulator if self.drained else self._proposal.today
+        with settled.fork(without={pod.key for pod in settled.tasks if not pod.placed}) as fork:
             fork.reporting = ReportingOptions(self._inspector)
             if reason := eviction_reason(fork, name):
                 return reason
-            if (risk := self._proposal.risk((*self._removed, name), MANY_ORDERS)) is None:
+            if (risk := self._proposal.risk(tuple(self._removed), (name,), MANY_ORDERS)) is None:
                 return SEARCH_LIMIT_REACHED
             with without_nodes(fork, [name]) as smaller:
                 for node in risk.lost_nodes[:_LOSSES_FOR_A_REASON]:

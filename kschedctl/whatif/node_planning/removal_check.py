@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
@@ -15,6 +15,7 @@ from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
@@ -34,6 +35,8 @@ _RACING_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its pods are reschedule
 _RETREAT: Final = 0.01
 """The share of a cluster's nodes that a failed plan gives up, since each attempt drains all nodes again."""
 
+_T = TypeVar("_T")
+
 
 class RemovalCheck(Struct, frozen=True):
     """What must hold after each round of removals."""
@@ -47,12 +50,7 @@ class RemovalCheck(Struct, frozen=True):
         kept: dict[str, KeepReason] = {}
         while leaving := [name for name in nodes if name not in kept]:
             drained = drain(session, self.options, leaving, one_by_one=True)
-            orders = self._orders(drained)
-            results = (
-                self._needed_for_pods(course) or self._needed_for_restarts(course, orders)
-                for course in self._in_each_order(drained)
-            )
-            if not (needed := next(filter(None, results), None)):
+            if not (needed := self._in_any_order(drained, self._needed_nodes)):
                 _remove(drained.simulator, leaving)
                 return drained, kept
             kept |= _retreat(session.cluster, leaving, needed) if self.survival.is_required else needed
@@ -60,13 +58,13 @@ class RemovalCheck(Struct, frozen=True):
 
     def fatal_failure_after(self, drained: DrainSimulation) -> FatalFailure | None:
         """Return a failure that the cluster does not survive after a round of another plan, in any order."""
-        return next(filter(None, map(self._fatal_failure, self._in_each_order(drained))), None)
+        return self._in_any_order(drained, self._fatal_failure)
 
-    def _fatal_failure(self, drained: DrainSimulation) -> FatalFailure | None:
+    def _fatal_failure(self, drained: DrainSimulation, orders: PlanOrders) -> FatalFailure | None:
         if not self.survival.is_required:
             return None
         with _keeping(drained, ()) as smaller:
-            return next(self.survival.fatal_failures(smaller), None)
+            return orders.fatal_failure(self.survival, smaller, drained.spec.order)
 
     def _node_against(self, failure: FatalFailure, drained: DrainSimulation) -> str:
         """Return the node that saves least among those with which a failure leaves the fewest pods pending."""
@@ -86,29 +84,39 @@ class RemovalCheck(Struct, frozen=True):
         return () if self.survival.is_required else self._orders(drained).cuts
 
     def _orders(self, first: DrainSimulation) -> PlanOrders:
-        return PlanOrders("the plan", first, self.options, self.restarts)
+        return PlanOrders("the plan", first, first.nodes, self.options, self.restarts)
 
-    def _in_each_order(self, first: DrainSimulation) -> Iterator[DrainSimulation]:
-        yield first
+    def _in_any_order(
+        self, first: DrainSimulation, problem_after: Callable[[DrainSimulation, PlanOrders], _T]
+    ) -> _T | None:
         orders = self._orders(first)
-        for order in orders.all if self.survival.is_required else orders.affordable:
-            options = options_for_order(self.options, order)
-            yield drain(first.base_session, options, first.nodes, one_by_one=True, spec=SimulationSpec(order=order))
 
-    def _needed_for_pods(self, drained: DrainSimulation) -> dict[str, KeepReason]:
+        def problem_in(order: EventOrder) -> _T:
+            options = options_for_order(self.options, order)
+            spec = SimulationSpec(order=order)
+            return problem_after(drain(first.base_session, options, first.nodes, one_by_one=True, spec=spec), orders)
+
+        others = orders.all if self.survival.is_required else orders.affordable
+        return problem_after(first, orders) or orders.first_problem(others, problem_in)
+
+    def _needed_nodes(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
+        return self._needed_for_pods(drained, orders) or self._needed_for_restarts(drained, orders)
+
+    def _needed_for_pods(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
         is_repeat = bool(drained.spec.order.seed)
         if not drained.succeeds or drained.first_failing_node:
             return {drained.first_failing_node or drained.nodes[-1]: _RACING_DRAIN if is_repeat else _STUCK_DRAIN}
-        if failure := self._fatal_failure(drained):
+        if failure := self._fatal_failure(drained, orders):
             return {self._node_against(failure, drained): failure_reason(failure)}
         return {}
 
     def _needed_for_restarts(self, drained: DrainSimulation, orders: PlanOrders) -> dict[str, KeepReason]:
-        orders.let_time_pass(drained.simulator, drained.spec.order)
+        order = drained.spec.order
+        orders.let_time_pass(drained.simulator, order)
         needed: dict[str, KeepReason] = {}
         while len(needed) < len(drained.nodes):
             with _keeping(drained, needed) as smaller:
-                restart = self.restarts.broken_again(smaller) if needed else self.restarts.first_broken(smaller)
+                restart = self.restarts.broken_again(smaller) if needed else orders.broken_restart(smaller, order)
             if restart is None:
                 break
             needed[self._node_for(restart, drained, needed)] = restart_reason(restart)

@@ -141,7 +141,7 @@ class ReplacementCheck:
     @cached_property
     def problem(self) -> PoolProblem | None:
         """What fails in the order of the input, during the move or later."""
-        return self.move_problem or self._later_problem(self.result)
+        return self.move_problem or self._later_problem(self.result, self.spec.order)
 
     @cached_property
     def is_beyond_help(self) -> bool:
@@ -167,24 +167,24 @@ class ReplacementCheck:
         return self.problem is not None and all(map(self.problem_in, self.other_orders))
 
     @cached_property
-    def _orders(self) -> PlanOrders:
+    def orders(self) -> PlanOrders:
+        """The orders of events, and what is tried in each."""
         options = self._options if self._affected_nodes else replace(self._options, orders=1)
-        return PlanOrders("the move", self.result, options, self._restarts)
+        return PlanOrders("the move", self.result, sorted(self._removed_names), options, self._restarts)
 
     @property
     def other_orders(self) -> list[EventOrder]:
         """The further orders to try. A real move shifts the gaps that a pod needs."""
-        return self._orders.affordable if self.cuts else self.all_other_orders
-
-    @property
-    def all_other_orders(self) -> list[EventOrder]:
-        """The further orders for a plan that must survive a loss."""
-        return self._orders.all
+        return self.orders.affordable if self.cuts else self.orders.all
 
     @property
     def cuts(self) -> Sequence[Cut]:
         """What `problem_in_any_order` leaves out."""
-        return () if len(self._problem_by_seed) == len(self._orders.all) else self._orders.cuts
+        return () if len(self._problem_by_seed) == len(self.orders.all) else self.orders.cuts
+
+    def record_all_passed(self) -> None:
+        """Take note that no order has a problem, which other processes may have found."""
+        self._problem_by_seed = dict.fromkeys(order.seed for order in self.orders.all)
 
     def move_in(self, order: EventOrder) -> Attempt:
         """Simulate the move in another order."""
@@ -203,14 +203,13 @@ class ReplacementCheck:
             return problem
         return self._later_problem(attempt.result, attempt.order)
 
-    def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> PoolProblem | None:
+    def _later_problem(self, result: SimulationResult, order: EventOrder) -> PoolProblem | None:
         with result.simulator.fork() as fork:
             for move in self._moves_without_autoscaler:
                 labels = move.members[0].metadata.labels.items()
                 fork.api_state.fail_domains((key, value) for key, value in labels if value == move.pool)
-            if rollout_order is not None:
-                self._orders.let_time_pass(fork, rollout_order)
-            restart = self._restarts.first_broken(fork)
+            self.orders.let_time_pass(fork, order)
+            restart = self.orders.broken_restart(fork, order)
         return None if restart is None else PoolProblem(restart.text, restart=restart)
 
     @cached_property

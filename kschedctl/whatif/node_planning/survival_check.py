@@ -10,6 +10,7 @@ from functools import cached_property
 
 from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck, unfinished_move
 from kschedctl.whatif.orders import describe_unscheduled
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -60,11 +61,14 @@ class SurvivalCheck:
         replacement = self.replacement
         if self.problem or not self._survival.is_required:
             return self.problem or replacement.problem_in_any_order
-        for attempt in map(replacement.move_in, replacement.all_other_orders):
-            problem = attempt.result and self._capacity_problem_of(attempt.result)
-            if problem := problem or replacement.problem_in(attempt.order, attempt):
-                return problem
-        return None
+        if (problem := replacement.orders.first_problem(replacement.orders.all, self._problem_in)) is None:
+            replacement.record_all_passed()
+        return problem
+
+    def _problem_in(self, order: EventOrder) -> PoolProblem | None:
+        attempt = self.replacement.move_in(order)
+        problem = self._capacity_problem_of(attempt.result) if attempt.result else None
+        return problem or self.replacement.problem_in(order, attempt)
 
     @property
     def failure_after_swap(self) -> PoolProblem | None:
@@ -77,7 +81,10 @@ class SurvivalCheck:
     def _capacity_problem_of(self, result: SimulationResult) -> PoolProblem | None:
         if problem := unfinished_move(result):
             return problem
-        if self.is_swap or (failure := next(self._survival.fatal_failures(result.simulator), None)) is None:
+        if self.is_swap or not self._survival.is_required:
+            return None
+        failure = self.replacement.orders.fatal_failure(self._survival, result.simulator, result.spec.order)
+        if failure is None:
             return None
         outcome = failure.skip_reason or describe_unscheduled(failure.pending)
         text = f"after the loss of {format_names(failure.failed)}, {outcome}"

@@ -87,6 +87,7 @@ class FailureTolerance(Struct, frozen=True):
         accepts_placeholders: Whether placeholder pods may stay pending, as they are meant to.
         except_pinned: Whether pods that are pinned to what is lost may stay pending.
         elsewhere: The workloads of other pools, whose pods do not count when nodes are lost.
+        unreached: Nodes whose loss is not tried, because a change cannot alter what it does.
     """
 
     nodes: int = 0
@@ -97,6 +98,7 @@ class FailureTolerance(Struct, frozen=True):
     accepts_placeholders: bool = False
     except_pinned: bool = False
     elsewhere: frozenset[WorkloadKey] = frozenset()
+    unreached: frozenset[str] = frozenset()
 
     @property
     def is_required(self) -> bool:
@@ -256,6 +258,7 @@ class FailureTolerance(Struct, frozen=True):
         if workers.forks and not simulator.session.is_self_contained:
             workers = Workers(workers.jobs or 1, folder=workers.folder)
         failures = list(combinations(sorted(nodes_by_domain), simultaneous_failures))
+        failures = [failed for failed in failures if not self.unreached.issuperset(failed)]
         spare_nodes = SpareNodes(simulator, needs_slack=on_survived is not None)
         # Proofs share what they learn about each workload, so each process would repeat that work.
         for failed in () if workers.is_this_process else failures:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
 from functools import cached_property
 from typing import Final
@@ -134,7 +134,7 @@ class RestartCheck:
 
     def __init__(self, before: Simulator, changed_nodes: Sequence[Node] | None = None) -> None:
         self._changed_nodes = changed_nodes
-        self._before = before
+        self.before = before
         self._old_impacts: dict[tuple[DisruptionKind, WorkloadKey], list[RiskImpact[str]]] = {}
         self._involved: set[WorkloadKey] = set()
         self.broken: list[BrokenRestart] = []
@@ -142,7 +142,7 @@ class RestartCheck:
     @cached_property
     def workloads(self) -> list[WorkloadKey]:
         """The workloads whose restarts can depend on other nodes."""
-        with self._before.fork() as fork:
+        with self.before.fork() as fork:
             _resume_workloads(fork.api_state)
             keys = pods_by_workload(fork.api_state)
             movable = [key for key in keys if not _stays_in_place(fork.api_state.ownership.workload(key))]
@@ -152,21 +152,27 @@ class RestartCheck:
         """Return whether a change concerns a workload. Admission may add tolerations, so only pods rule that out."""
         if self._changed_nodes is None:
             return True
-        api_state = self._before.api_state
+        api_state = self.before.api_state
         pods = api_state.descendant_pods(key)
         if not pods or key.kind == "DaemonSet":
             return bool(self._changed_nodes)
         return any(any(map(node_demands(pod, api_state.find).is_own, self._changed_nodes)) for pod in pods)
 
-    def first_broken(self, after: Simulator) -> BrokenRestart | None:
-        """Try all restarts. Those that have failed before come first."""
-        restarts = [(kind, key) for kind in _RESTARTS for key in self.workloads]
+    def first_broken(self, after: Simulator, unreached: Set[str] = frozenset()) -> BrokenRestart | None:
+        """Try the restarts, except on nodes that a change leaves `unreached`. Those that failed before come first."""
+        restarts = [(kind, key) for kind in _RESTARTS for key in self._apart_from(unreached)]
         return self._first_of(after, [*self._known_restarts, *restarts], self.workloads)
 
-    def roll_out_all(self, simulator: Simulator, order: EventOrder) -> None:
+    def _apart_from(self, nodes: Set[str]) -> Iterator[WorkloadKey]:
+        for key in self.workloads:
+            hosts = {pod.spec.node_name for pod in self.before.api_state.descendant_pods(key)}
+            if not (hosts and hosts <= nodes):
+                yield key
+
+    def roll_out_all(self, simulator: Simulator, order: EventOrder, unreached: Set[str] = frozenset()) -> None:
         """Let the Deployments move as they will over time. A rollout that does not finish is undone."""
         inert = inert_pods(simulator)
-        for key in order.shuffled((key for key in self.workloads if key.kind == "Deployment"), str):
+        for key in order.shuffled((key for key in self._apart_from(unreached) if key.kind == "Deployment"), str):
             if not inert.issuperset(map(pod_key, simulator.api_state.descendant_pods(key))):
                 with simulator.fork(without=inert) as fork:
                     if not Disruption(DisruptionKind.ROLLOUT, workload=key).simulate(fork).affected_workloads:
@@ -215,7 +221,7 @@ class RestartCheck:
 
     def _is_new(self, impact: RiskImpact[str], kind: DisruptionKind, key: WorkloadKey) -> bool:
         if (kind, key) not in self._old_impacts:
-            with self._search(self._before, self.workloads) as search:
+            with self._search(self.before, self.workloads) as search:
                 self._old_impacts[kind, key] = search.restart(kind, key)
         return not any(
             old.workload == impact.workload and old.effect.rank <= impact.effect.rank

@@ -13,10 +13,10 @@ from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import DEFAULT_ORDERS
+from kschedctl.whatif.replica_nodes import is_replica
 from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.scenarios.replica_nodes import is_replica
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 

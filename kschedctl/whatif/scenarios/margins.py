@@ -16,6 +16,7 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.operator_updates import earlier_pods
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
 from kschedctl.whatif.risks.effects import DisruptionKind
@@ -23,7 +24,6 @@ from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.loss_obstacles import LossObstacle, loss_obstacle
 from kschedctl.whatif.scenarios.loss_trials import Exposure, LossTrials
-from kschedctl.whatif.scenarios.reach import reached_nodes
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -57,11 +57,19 @@ def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMar
                     "drain", f"PodDisruptionBudget {pdb_key.full_name} now blocks node drains: {reason}", pdb_key
                 )
     if impact.may_need_more and not is_too_large(impact.after):
-        reached = reached_nodes(impact)
+        reached = _reached_by(impact)
         if not expectations.survives_zones:
             yield from _lost_tolerance(impact, FailureUnit.ZONES, reached)
         if not expectations.survives_nodes:
             yield from _lost_tolerance(impact, FailureUnit.NODES, reached)
+
+
+def _reached_by(impact: Impact) -> set[str]:
+    """Objects other than workloads, such as a PriorityClass, can concern any pod."""
+    sides = (impact.before.simulator, impact.after.simulator)
+    if impact.other_objects or impact.has_other_nodes:
+        return {node.name for side in sides for node in side.api_state.nodes}
+    return reached_nodes(*sides, {change.workload for change in impact.workloads})
 
 
 def is_too_large(result: SimulationResult | Simulator) -> bool:

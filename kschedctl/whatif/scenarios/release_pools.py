@@ -12,8 +12,8 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
+from kschedctl.whatif.replica_nodes import ReplicaNodes, one_per_controller
 from kschedctl.whatif.scenarios.context import CheckContext
-from kschedctl.whatif.scenarios.replica_nodes import ReplicaNodes, one_per_controller
 from kschedctl.whatif.scenarios.values import NodeGroup
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.workloads.controllers import is_daemon_set_pod

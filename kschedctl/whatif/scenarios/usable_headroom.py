@@ -9,8 +9,8 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource, pod_requests
+from kschedctl.whatif.replica_nodes import ReplicaNodes, is_replica, one_per_controller
 from kschedctl.whatif.scenarios.context import CheckContext
-from kschedctl.whatif.scenarios.replica_nodes import ReplicaNodes, is_replica, one_per_controller
 from kschedctl.workloads import WorkloadKey
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from msgspec import Struct
 
@@ -11,9 +11,8 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.whatif.scenarios.impact import Impact
-from kschedctl.whatif.scenarios.replica_nodes import ReplicaNodes, is_replica, one_per_controller
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.replica_nodes import ReplicaNodes, is_replica, one_per_controller
 from kschedctl.workloads import WorkloadKey
 
 
@@ -25,18 +24,19 @@ class _Footprint(Struct, frozen=True):
     nodes: frozenset[str]
 
 
-def reached_nodes(impact: Impact) -> set[str]:
-    """Return the nodes of the changed workloads, and those of all workloads that compete with them, even indirectly.
+def reached_nodes(
+    before: Simulator, after: Simulator, workloads: Container[WorkloadKey] = (), nodes: Iterable[str] = ()
+) -> set[str]:
+    """Return the nodes that a change of some workloads and nodes concerns, and those of all competing workloads.
 
-    Other objects, such as a PriorityClass, can concern any pod, and the pools of an autoscaler share its limits.
+    Workloads also compete indirectly, and the pools of an autoscaler share its limits.
     """
-    sides = (impact.before, impact.after)
-    if impact.other_objects or impact.has_other_nodes or impact.after.api_state.autoscaling.enabled:
+    sides = (before, after)
+    if after.api_state.autoscaling.enabled:
         return {node.name for side in sides for node in side.api_state.nodes}
     footprints = [footprint for side in sides for footprint in _footprints(side)]
-    changed = {change.workload for change in impact.workloads}
-    reached = {pod.node for pod in impact.after.tasks if pod.node}
-    reached.update(*(footprint.nodes for footprint in footprints if footprint.workload in changed))
+    reached = {*nodes, *(pod.node for pod in after.tasks if pod.node)}
+    reached.update(*(footprint.nodes for footprint in footprints if footprint.workload in workloads))
     groups = set(_linked_nodes(footprints))
     while touched := {nodes for nodes in groups if not reached.isdisjoint(nodes)}:
         reached.update(*touched)
@@ -44,12 +44,12 @@ def reached_nodes(impact: Impact) -> set[str]:
     return reached
 
 
-def _footprints(result: SimulationResult) -> Iterator[_Footprint]:
-    api_state = result.api_state
+def _footprints(simulator: Simulator) -> Iterator[_Footprint]:
+    api_state = simulator.api_state
     replica_nodes = ReplicaNodes(api_state)
     running = (pod for pod in api_state.pods if pod.spec.node_name and is_replica(pod))
     # Admission may have added tolerations to the pods that the simulation created.
-    admitted = {pod.workload: pod.record.pod for pod in result.tasks if pod.record}
+    admitted = {pod.workload: pod.record.pod for pod in simulator.tasks if pod.record}
     for key, pods in group_pairs((api_state.workload_of(pod), pod) for pod in running).items():
         nodes = {pod.spec.node_name for pod in pods}
         if key in admitted:
