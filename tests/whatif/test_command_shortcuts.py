@@ -10,15 +10,12 @@ from msgspec.structs import replace
 from kschedctl import Cluster, OverviewQuestion, capacity_overview
 from kschedctl.causes.suspects.witnessed_changes import NodeChanges
 from kschedctl.operations.check.risks import ClusterRisks
-from kschedctl.operations.plan import replace_pool as pool_plan
 from kschedctl.scheduler.cache.undo_journal import Journal
 from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
 from kschedctl.scheduler.volumes import cluster_storage
 from kschedctl.simulation.informer import Informer
 from kschedctl.whatif.node_planning import removal_search
-from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch
 from kschedctl.whatif.risks import search
-from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, labeled
 from tests.support.check_clusters import NODES, app
@@ -114,21 +111,14 @@ def test_overview_with_estimates_for_pools_has_the_same_growth(seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("seed", "is_any_outpriced"), [(0, True), (1, False), (2, True), (3, True)])
-def test_large_pool_gets_the_same_best_type_without_sizing_the_others(seed, is_any_outpriced, monkeypatch):
+@pytest.mark.parametrize("seed", range(4))
+def test_model_proposes_the_type_that_simulating_all_would_choose(seed, monkeypatch):
     rng = random.Random(seed)
     shapes = [
         shape(name, cpu, cpu * rng.randint(3, 8) / 100) for name, cpu in {"small": 2, "medium": 4, "large": 8}.items()
     ]
     case = move("", app("web", *NODES, *NODES, cpu=rng.choice([700, 1300])), "plan --orders 1", shapes=shapes)
-    monkeypatch.setattr(pool_plan, "_MAX_PODS_TO_SIZE_ALL_TYPES", 0)
     best = case.run("--survive", "today").report["replacement"]["options"][0]
-    searches = []
-    run = ReplacementSearch.run
-    monkeypatch.setattr(
-        ReplacementSearch, "run", lambda *call, **named: searches.append(run(*call, **named)) or searches[-1]
-    )
-    cli.run(*case.arguments, "--survive", "today")
-    first, *others = searches[0]
-    assert (first.change.node_type, first.count, first.is_verified) == (best["nodeType"], best["count"], True)
-    assert any(other.is_by_requests for other in others) == is_any_outpriced
+    monkeypatch.setattr("kschedctl.whatif.node_planning.estimated_risk.MAX_NODES_WITHOUT_MODEL", 0)
+    first = case.run("--survive", "today").report["replacement"]["options"][0]
+    assert (first["nodeType"], first["count"], first["verified"]) == (best["nodeType"], best["count"], True)

@@ -20,9 +20,8 @@ LOW_LIMITS = {
     "disruption.spare_nodes._MAX_CROWDING_PODS": 0,
     "growth.search._CYCLES_FOR_ORDERS": 0,
     "growth.search._CYCLES_FOR_CONFIRMATION": 0,
-    "node_planning.removal_check._RESTARTS_IF_CUT": 0,
-    "node_planning.replacement_check._MAX_ROLLED_WORKLOADS": 0,
-    "node_planning.consolidation.MAX_NODES_FOR_ALL_LOSSES": 0,
+    "node_planning.plan_orders._ROLLED_PODS": 0,
+    "node_planning.estimated_risk.MAX_NODES_WITHOUT_MODEL": 0,
     "scenarios.margins.MAX_PODS": 0,
 }
 RECREATE = {"strategy": {"type": "Recreate"}}

@@ -263,7 +263,7 @@ class _ShrinkPlanner:
         nodes = self._today.api_state.nodes
         names = [node.name for node in nodes if (pool_or_instance_type(node) or UNNAMED_POOL) in self._shrinking_pools]
         tolerance = present_tolerance(self._present_losses)
-        return tolerance if self._estimated_minimum or protects_pods(tolerance, self._today, names) else None
+        return tolerance if protects_pods(tolerance, self._today, names) else None
 
     @cached_property
     def _lost_failure(self) -> FatalFailure | None:
@@ -284,7 +284,7 @@ class _ShrinkPlanner:
 
     def safe_report_alone(self) -> Consolidation | None:
         """Return the safe plan with an estimated minimum, or None if the exit code needs a verified one."""
-        if not (self._estimated_minimum and self._safe.result.removals):
+        if not (self._estimated_minimum and self._tolerance_to_keep and self._safe.result.removals):
             return None
         result = self._safe.result
         savings = sum(self._removals.prices[name] for name in self._estimated_minimum)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.instance_types.estimates import Bound
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.instance_types.new_node import node_name
@@ -80,7 +81,7 @@ class PoolNodes:
         needs = {}
         for zone in zones:
             pods = self.movable_pods(self._by_zone[zone])
-            needs[zone] = (self._api_state.order.rank(zone) * is_new_pool, sum(map(_has_claim, pods)), len(pods))
+            needs[zone] = (self._api_state.order.rank(zone) * is_new_pool, *drain_effort(pods))
         ranked = sorted(zones, key=needs.__getitem__, reverse=True)
         for _ in range(count - sum(sizes.values())):
             sizes[min(ranked, key=sizes.__getitem__)] += 1
@@ -104,7 +105,7 @@ class PoolNodes:
         def rank(node: Node) -> tuple[int, ...]:
             pods = self.movable_pods([node])
             must_stay = node.name in local_volumes or any(is_tied(pod, node) for pod in pods)
-            return must_stay, unschedulable_reason(node) is None, sum(map(_has_claim, pods)), len(pods)
+            return must_stay, unschedulable_reason(node) is None, *drain_effort(pods)
 
         return sorted(nodes, key=rank, reverse=True)[:count]
 
@@ -156,5 +157,6 @@ class PoolNodes:
         return labels
 
 
-def _has_claim(pod: Pod) -> bool:
-    return bool(pod.spec.claim_names)
+def drain_effort(pods: Sequence[Pod | AdmittedPod]) -> tuple[int, int]:
+    """Return a sort key for moving some pods. A volume takes long to move, and ties its pod to a zone."""
+    return sum(bool(pod.spec.claim_names) for pod in pods), len(pods)

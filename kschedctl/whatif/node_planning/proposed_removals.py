@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from functools import cache, partial
 from typing import Final
@@ -12,6 +11,7 @@ from kschedctl.observer import Observer
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.pool_nodes import drain_effort
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.bisection import first_passing, last_passing
@@ -55,10 +55,10 @@ class RemovalProposal:
         self.scale_down_rules = ScaleDownRules(today.api_state)
         self._model = model = PackingModel(today)
         self._needs_margin = tolerance.is_required
-        self._pod_counts = Counter(model.names[row] for row in model.host.tolist())
+        self._pods = group_pairs((model.names[row], pod.pod) for row, pod in zip(model.host, model.pods, strict=True))
         estimator = RiskEstimator(today, model, tolerance)
         self.risk = cache(estimator.risk_of_removal)
-        self.candidates = sorted(prices, key=lambda name: (self._pod_counts[name], name))
+        self.candidates = sorted(prices, key=lambda name: (self._effort([name]), -model.row_of[name]))
         self.stuck = set(estimator.stuck_nodes(self.candidates))
 
     def nodes(self) -> list[str]:
@@ -93,17 +93,23 @@ class RemovalProposal:
     def _largest_zone_first(self, names: Sequence[str], chosen: Sequence[str]) -> list[str]:
         """Order some nodes, empty ones first. Topology spread needs capacity in every zone."""
         cluster = self.today.session.cluster
-        sizes = Counter(node_kind(cluster, name) for name in self._model.names if name not in chosen)
+        peers = group_pairs((node_kind(cluster, name), name) for name in self._model.names if name not in chosen)
+        sizes = {kind: len(own) for kind, own in peers.items()}
+        efforts = {kind: self._effort(own) for kind, own in peers.items()}
         ranks = {}
         for name in names:
             kind = node_kind(cluster, name)
-            ranks[name] = (self._pod_counts[name] > 0, -sizes[kind])
+            ranks[name] = (name in self._pods, -sizes[kind], efforts[kind])
             sizes[kind] -= 1
         order: list[str] = []
         for name in sorted(names, key=ranks.__getitem__):
             if self.scale_down_rules.keeps_minimum_sizes(name, [*chosen, *order]):
                 order.append(name)
         return order
+
+    def _effort(self, names: Sequence[str]) -> tuple[int, int]:
+        """Rank nodes as `ReplacePool` does, so that both plans remove the same ones."""
+        return drain_effort([pod for name in names for pod in self._pods.get(name, ())])
 
     def _zone_of(self, name: str) -> int:
         return int(self._model.zone[self._model.row_of[name]])

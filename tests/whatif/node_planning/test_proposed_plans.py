@@ -1,0 +1,131 @@
+"""The packing model proposes the plans of larger clusters, and only the simulation accepts one."""
+
+import random
+
+import numpy as np
+import pytest
+
+from kschedctl import Cluster
+from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
+from kschedctl.whatif import cuts
+from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk, RiskEstimator
+from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.plan_orders import PlanOrders
+from kschedctl.whatif.node_planning.removal_search import RemovalSearch
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.simulate import SimulationSpec, simulate
+from tests.benchmarks.unseen_orders import failures
+from tests.support import manifests as m
+from tests.support.cases import Case, labeled
+from tests.support.check_clusters import running, write
+from tests.support.findings import unknown_codes
+from tests.support.node_pools import TYPE
+
+pytestmark = [pytest.mark.all_orders, pytest.mark.usefixtures("in_tmp_path")]
+
+ZONES = {f"n{index}": "abc"[index % 3] for index in range(12)}
+NODES = [m.pdb("nothing", maxUnavailable=1), *(labeled(m.node(*pair), {TYPE: "medium"}) for pair in ZONES.items())]
+both_plans = pytest.mark.parametrize("command", ["--shrink", "--replace-pool general=medium"])
+
+
+def app(name, hosts, cpu, **pod):
+    return running(m.deployment(name, len(hosts), m.pod_spec(cpu, **pod)), *hosts, zones=ZONES)
+
+
+WEB = app("web", list(ZONES), 1500)
+"""Two of these pods fill a node, so that six nodes are the minimum, and a seventh is spare."""
+
+
+def mixed(seed):
+    rng = random.Random(seed)
+    sizes = {"large": 1500, "medium": 700, "small": 400, "tiny": 200}
+    return [obj for name, cpu in sizes.items() for obj in app(name, rng.sample(list(ZONES), rng.randint(6, 11)), cpu)]
+
+
+def safe_plan(command, objects=WEB, options=""):
+    return Case(f"plan {command} --survive today {options}", [*NODES, *objects]).run().report
+
+
+def pool_size(report):
+    is_shrink = report["kind"] == "Consolidation"
+    return len(ZONES) - len(report["nodes"]) if is_shrink else report["replacement"]["options"][0]["count"]
+
+
+def loaded(tmp_path, objects):
+    write(tmp_path / "c.json", *NODES, *objects)
+    return Cluster.load(str(tmp_path / "c.json"))
+
+
+@both_plans
+def test_safe_plan_is_verified_in_every_order_whatever_it_costs(command, monkeypatch):
+    monkeypatch.setattr(cuts, "MAX_REPEATED_CYCLES", 0)
+    monkeypatch.setattr(cuts, "_ROOMY_SHARE", 0)
+    survived = set()
+    fatal_failure = PlanOrders.fatal_failure
+
+    def recorded(self, survival, moved, order):
+        if (failure := fatal_failure(self, survival, moved, order)) is None and len(moved.api_state.nodes) == 7:
+            survived.add(order.seed)
+        return failure
+
+    monkeypatch.setattr(PlanOrders, "fatal_failure", recorded)
+    report = safe_plan(command, options="--jobs 1")
+    assert (pool_size(report), unknown_codes(report), survived) == (7, set(), set(range(12)))
+
+
+@both_plans
+@pytest.mark.parametrize("risk", [None, EstimatedRisk(DisruptionKind.NODE_LOSS, "cpu", needs_bad_luck=False)])
+def test_simulation_corrects_a_model_that_is_always_wrong(command, risk, monkeypatch):
+    monkeypatch.setattr(RiskEstimator, "_first_risk", lambda *_: risk)
+    assert pool_size(safe_plan(command, options="--orders 1")) == 7
+
+
+@both_plans
+def test_rule_that_the_model_ignores_still_sizes_the_plan(command):
+    apart = [obj for name in list(ZONES)[:8] for obj in app(name, [name], 100)]
+    for obj in apart:
+        spec = obj["spec"].get("template", obj)["spec"]
+        spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    assert pool_size(safe_plan(command, apart, "--orders 1")) == 9
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("seed", range(8))
+def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp_path, monkeypatch):
+    cluster = loaded(tmp_path, mixed(seed))
+    whole = consolidate(cluster, ConsolidationQuestion())
+    monkeypatch.delattr(RemovalSearch, "nodes")
+    shown = consolidate(cluster, ConsolidationQuestion(prefers_safe_plan=True, allows_estimates=True))
+    assert shown.nodes == whole.safe_plan.nodes
+    assert (whole.safe_plan.safety.minimum.verified, shown.safety.minimum.verified) == (True, False)
+    removed = [node.name for node in shown.nodes]
+    assert sorted([*removed, *(name for group in shown.stays for name in group.nodes)]) == sorted(ZONES)
+    assert list(failures(cluster.session, [], removed)) == []
+
+
+@pytest.mark.slow
+@both_plans
+def test_other_processes_find_the_same_plan(command):
+    assert safe_plan(command, mixed(1), "--jobs 2") == safe_plan(command, mixed(1), "--jobs 1")
+
+
+@pytest.mark.parametrize(
+    ("cpu", "rules", "pending"),
+    [(1500, {}, 0), (2500, {}, 4), (100, m.one_per_node("web"), 4), (100, m.zone_spread("web"), 0)],
+)
+def test_model_loses_a_zone_as_the_simulation_does(cpu, rules, pending, tmp_path):
+    session = loaded(tmp_path, app("web", list(ZONES), cpu, **rules)).session
+    today = simulate(session, session.scheduler.options, SimulationSpec()).simulator
+    model = PackingModel(today)
+    after = Packing(model, 3).after_loss(np.arange(3)[:, None] == model.zone)
+    assert (after.host == NO_NODE).sum(axis=1).tolist() == [pending] * 3
+    assert len(Disruption(DisruptionKind.ZONE_LOSS, ("a",)).unscheduled_pods(today)) == pending
+
+
+@pytest.mark.parametrize(
+    ("options", "size"), [("--survive nodes=1", 2), ("--survive nodes=1 --keep pool=general", 12)]
+)
+def test_cluster_without_movable_pods_has_a_plan(options, size):
+    report = Case(f"plan --shrink --orders 1 --allow-caveat no-pods {options}", NODES).run().report
+    assert pool_size(report) == size
