@@ -16,7 +16,6 @@ from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, SimulationFields
-from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
@@ -41,11 +40,13 @@ WRITERS = REPORT_KINDS["NodePlan"].writers
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
 EXAMPLES = """
+kschedctl plan --grow 20% --survive nodes=1
+kschedctl plan --shrink -c prod.json.gz
+kschedctl plan --replace-pool general --catalogue shapes.yaml
 kschedctl plan release/ -c prod.json.gz
 kschedctl plan --catalogue shapes.yaml --scale deploy/web=40
-kschedctl plan --replace-pool general --catalogue shapes.yaml
 kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
-kschedctl plan --shrink -c prod.json.gz
+kschedctl plan --shrink --right-size vpa
 kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
 """
 _FOR_READERS: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.HTML)
@@ -171,6 +172,7 @@ def plan(
     from kschedctl.whatif.capacity.headroom import parse_headroom
     from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
+    from .bare_minimum import warn_of_bare_minimum
     from .inputs import load_cluster
     from .output import exit_code, print_report
     from .progress import progress_observer
@@ -227,19 +229,10 @@ def plan(
     print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
     save_first_fix(fix_file, plan_report.fixes)
     if report.output is Format.NAME:
-        _warn_of_bare_minimum(plan_report, "-o name prints")
+        warn_of_bare_minimum(plan_report, "-o name prints")
     if fix_file and plan_report.fixes and not shrink_options.shrink:
-        _warn_of_bare_minimum(plan_report, f"{fix_file.path} has")
+        warn_of_bare_minimum(plan_report, f"{fix_file.path} has")
     return exit_code(plan_report, report)
-
-
-def _warn_of_bare_minimum(report: NodePlan | Consolidation, output_text: str) -> None:
-    """Say that an output has another plan than the one that the screen recommends."""
-    from kschedctl.reports.plan.safety import exposure_text
-
-    if report.safe_plan and (minimum := report.safe_plan.safety.minimum):
-        risk = f"{output_text} the bare minimum, with which {exposure_text(minimum)}"
-        print_stderr(f"{risk}. Add --survive today for the recommended plan.", "warning")
 
 
 class _SharedRequestArgs(SimulationFields):

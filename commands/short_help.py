@@ -15,7 +15,7 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "drain": "--cluster --selector --replace --max-surge --force --add-node --output",
     "capacity": "--cluster --namespace --target --shape --headroom --output",
     "compare": "--cluster --to-cluster --to-scheduler-config --to-version --anew --output",
-    "plan": "--cluster --catalogue --survive --headroom --shrink --keep --output",
+    "plan": "--cluster --grow --shrink --right-size --replace-pool --catalogue --survive --output",
     "sweep": "--cluster --jobs --results --resume --output",
     "gate": "--cluster --filename --base --strict-caveats --output --output-file",
     "render": "--output --base --repo --destination --offline",

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks
-from kschedctl.reports.consolidation.subject import is_placement_in_doubt, shrink_answer, shrink_subject
+from kschedctl.reports.consolidation.subject import shrink_answer, shrink_subject
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.drain.scale_down import scale_down_by_reason
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
@@ -45,6 +47,9 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
     """Lay out the safe plan of a report, or else the report itself."""
     plan = report.safe_plan or report
+    # If only the bare minimum removes nodes, the exit code is still 0, so the headline must not be a no.
+    judged = report if plan.verdict == "no" else plan
+    subject = shrink_subject(judged)
     report_document = ReportDocument(
         header_line=header_line(plan, context.now),
         nodes=plan.rooms,
@@ -53,11 +58,9 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
         key_figures=consolidation_key_figures(plan),
         blocks=list(_blocks(plan)),
         screen_blocks=list(_screen_blocks(plan)),
-        prefers_tables=plan.right_sizing is not None,
+        prefers_tables=subject.overview is not None,
     )
-    # If only the bare minimum removes nodes, the exit code is still 0, so the headline must not be a no.
-    judged = report if plan.verdict == "no" else plan
-    return with_diagnostic(report_document, shrink_subject(judged), shrink_answer(judged), context)
+    return with_diagnostic(report_document, subject, shrink_answer(judged), context)
 
 
 def _build_charts(report: Consolidation) -> list[Chart]:
@@ -66,7 +69,9 @@ def _build_charts(report: Consolidation) -> list[Chart]:
     for node in report.nodes:
         label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
         removed.setdefault(label, {})[node.name] = f"{label}, {plural(node.pods, 'pod')} to move"
-    kept = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
+    kept: dict[str, dict[str, str]] = {}
+    for group in report.stays:
+        kept.setdefault(f"kept: {group.text}", {}).update(dict.fromkeys(group.nodes, group.text))
     return capacity_charts("removed and kept nodes", [*removed.items(), *kept.items()], report.rooms, bad_labels=kept)
 
 
@@ -74,29 +79,26 @@ def _screen_blocks(report: Consolidation) -> Iterator[Block]:
     yield from right_sizing_blocks(report)
     if report.nodes and report.verdict == "no":  # the removals would contradict the headline
         yield from scale_down_by_reason(report.scale_down)
-    elif report.nodes and not report.right_sizing:
-        yield _removals_table(report, is_wide=False)
-        needed = [group for group in report.stays if group.hold in ("room", "failure", "restart")]
-        if needed and not is_placement_in_doubt(report):
-            yield ReasonsTable.single_group("why other nodes are needed", needed[:1])
-    elif report.stays and not (report.nodes or (report.right_sizing and report.safety.minimum)):
-        yield ReasonsTable.single_group("why nodes are kept", report.stays)
 
 
 def _blocks(report: Consolidation) -> Iterator[Block]:
     yield from right_sizing_blocks(report)
     if report.nodes:
-        yield _removals_table(report, is_wide=True)
+        yield _removals_table(report)
     yield from pending_reasons(report.lacking)
     if report.stays:
-        yield ReasonsTable.single_group("why nodes are kept", report.stays)
+        groups = [
+            group if group.tried else replace(group, text=f"Not tried. For a similar node: {group.text}")
+            for group in report.stays
+        ]
+        yield ReasonsTable.single_group("why nodes are kept", groups)
     yield from scale_down_by_reason(report.scale_down)
     yield FactList.from_pairs(_note_rows(report))
     yield from utilization_blocks(report)
 
 
-def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
-    """Tabulate the removals. With cloud node names, the `is_wide` columns do not fit in 80 characters."""
+def _removals_table(report: Consolidation) -> Table:
+    """Tabulate the removals in drain order."""
     has_node_types = any(node.shape for node in report.nodes)
     has_pools = not has_node_types and any(node.pool for node in report.nodes)
     has_zones = any(node.zone for node in report.nodes)
@@ -109,13 +111,12 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
     table.add(Column("pool", CellKind.NAME_CUT), lambda node: node.pool or "", when=has_pools)
     table.add(Column("zone", CellKind.NAME_CUT), lambda node: node.zone or "", when=has_zones)
     table.add(Column("saves", CellKind.NUMBER), lambda node: format_price(node.price_per_hour), when=report.priced)
-    table.add(Column("total", CellKind.NUMBER), lambda node: format_price(node.saved), when=report.priced and is_wide)
+    table.add(Column("total", CellKind.NUMBER), lambda node: format_price(node.saved), when=report.priced)
     table.add(Column("pods", CellKind.NUMBER), lambda node: node.pods)
-    table.add(Column("waves", CellKind.NUMBER), lambda node: node.waves, when=is_wide)
+    table.add(Column("waves", CellKind.NUMBER), lambda node: node.waves)
     table.add(
         Column("to", CellKind.NAMES),
         lambda node: NodeNames([(name, f":{count}") for name, count in node.destinations.items()]),
-        when=is_wide,
     )
     return Table(table.columns, table.rows, row_noun="node")
 

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
-from kschedctl.products.accelerators import names_accelerator
 from kschedctl.reports.check.model import workload_title
 from kschedctl.reports.consolidation.model import (
     ClusterSize,
     Consolidation,
-    ResizedPool,
     ResizedWorkload,
     RightSizingReport,
 )
@@ -21,7 +18,6 @@ from kschedctl.reports.layout.document import Block, MediaSpecificBlock
 from kschedctl.reports.layout.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.wording.prices import format_price
-from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 
 _MOST_OF_THE_SAVING: Final = 0.8
 _MAX_WORKLOADS: Final = 3
@@ -41,33 +37,21 @@ def right_sizing_sentences(report: Consolidation) -> Iterator[str]:
             f"{format_total(name, abs(amount))} {name}" for name, amount in freed.items() if amount * sign > 0
         ]:
             effects.append(f"{verb} {' and '.join(amounts)}")
-    yield f"The new requests {', but '.join(effects) or 'add up to the same as today'}."
+    text = f"The new requests {', but '.join(effects) or 'add up to the same as today'}"
     today = comparison.today
     alone = comparison.shrink_alone
     if alone.nodes < today.nodes:
         saving = f", saving {format_price(today.cost - alone.cost)}" if report.priced else ""
-        yield f"Without them, {plural(today.nodes - alone.nodes, 'node')} can go{saving}."
+        text += f"; without them, {plural(today.nodes - alone.nodes, 'node')} can go{saving}"
     elif report.nodes:
-        yield "Without them, no node can go."
-
-
-def right_sizing_step(report: Consolidation) -> str:
-    """Say how to carry out a plan that removes nodes."""
-    rollout = "Roll out the new requests (--save-fix) and watch for OOM kills"
-    if any(caveat.code == "right-size-placement" for caveat in report.cluster.caveats):
-        return f"{rollout}. Then run plan --shrink on a new snapshot"
-    if not report.nodes[1:]:
-        return f"{rollout}. Then drain and delete {report.nodes[0].name}"
-    nodes = "the nodes" if report.rounds == 1 else "the nodes of each round"
-    return f"{rollout}. Then cordon {nodes} and drain them in order (-o wide)"
+        text += "; without them, no node can go"
+    yield f"{text}."
 
 
 def right_sizing_blocks(report: Consolidation) -> Iterator[Block]:
-    """Yield the pools and the workloads behind the saving. Wide output adds the three sizes, and all workloads."""
+    """Yield the workloads behind the saving. Wide output adds the three sizes, and all workloads."""
     if (comparison := report.right_sizing) is None:
         return
-    if comparison.pools:
-        yield _pools_table(comparison.pools)
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _sizes_table(comparison, has_prices=report.priced))
     if comparison.both and comparison.workloads:
         # A doubt about the saving, or a second plan, needs those rows of the screen.
@@ -85,27 +69,6 @@ def _leaders(workloads: Sequence[ResizedWorkload]) -> list[ResizedWorkload]:
         if workload.share_of_saving and sum(leader.share_of_saving for leader in leaders) < _MOST_OF_THE_SAVING:
             leaders.append(workload)
     return leaders
-
-
-def _pools_table(pools: Sequence[ResizedPool]) -> Table:
-    table = TableBuilder(pools)
-    table.add(Column("pool", CellKind.NAME_CUT), lambda pool: pool.name or UNNAMED_POOL)
-    table.add(Column("nodes", CellKind.NUMBER), _node_counts_text)
-    table.add(Column("cpu requested", CellKind.NUMBER), lambda pool: _shares_text(pool, "cpu"))
-    table.add(Column("memory requested", CellKind.NUMBER), lambda pool: _shares_text(pool, "memory"))
-    resources = {name for pool in pools for name, share in pool.requested_before.items() if share}
-    for name in sorted(filter(names_accelerator, resources)):
-        table.add(Column(name.rpartition("/")[2], CellKind.NUMBER), partial(_shares_text, resource=name))
-    return Table(table.columns, table.rows, row_noun="pool", min_rows=1)
-
-
-def _node_counts_text(pool: ResizedPool) -> str:
-    return " to ".join(dict.fromkeys([str(pool.nodes_before), str(pool.nodes_after)]))
-
-
-def _shares_text(pool: ResizedPool, resource: str) -> str:
-    sides = (pool.requested_before, pool.requested_after)
-    return " to ".join(dict.fromkeys(f"{side[resource]:.0%}" for side in sides if resource in side))
 
 
 def _sizes_table(comparison: RightSizingReport, *, has_prices: bool) -> Table:

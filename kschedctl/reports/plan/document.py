@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.diagnostic.build import with_diagnostic
+from kschedctl.reports.diagnostic.subject import OverviewForm
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.layout.charts import Chart
 from kschedctl.reports.layout.document import (
@@ -24,9 +25,10 @@ from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.plan import replacement
 from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement
+from kschedctl.reports.plan.pool_table import pool_table
 from kschedctl.reports.plan.pools import is_about_pools, pool_tables, purchase_table
 from kschedctl.reports.plan.safety import workload_names
-from kschedctl.reports.plan.subject import failures_text, plan_answer, plan_subject
+from kschedctl.reports.plan.subject import bound_notes, failures_text, has_purchase_step, plan_answer, plan_subject
 from kschedctl.reports.scale_up.document import (
     scale_up_blocks,
     scale_up_figures,
@@ -60,27 +62,44 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     report = report.safe_plan or report
     if report.replacement is not None:
         return _replacement_document(report, report.replacement, context)
-    nodes_table = purchase_table if is_about_pools(report) else _added_nodes_table
+    subject = plan_subject(report)
+    tables = list(pool_tables(report))
+    screen_tables = list(tables)
+    if report.nodes:
+        tables.append(_added_nodes_table(report))
+        if not has_purchase_step(report):
+            screen_tables.append(purchase_table(report) if is_about_pools(report) else tables[-1])
+    if tables and report.possible and report.verdict != "no":
+        leading_table = replace(tables[0], notes=list(bound_notes(report)))
+        subject = replace(subject, overview=OverviewForm(table=leading_table))
+        tables, screen_tables = tables[1:], screen_tables[1:]
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
         build_charts=lambda: _build_charts(report),
         key_figures=[*plan_key_figures(report), *scale_up_figures(report.cluster)],
-        blocks=list(_blocks(report)),
-        prefers_tables=is_about_pools(report),
-        screen_blocks=[
-            *([nodes_table(report)] if report.nodes else []),
-            *pool_tables(report),
-            FactList.from_pairs(_note_rows(report)),
-        ],
+        blocks=[*scale_up_blocks(report.cluster), *tables, *_detail_blocks(report)],
+        prefers_tables=subject.overview is not None,
+        screen_blocks=[*screen_tables, FactList.from_pairs(_note_rows(report))],
     )
-    return with_diagnostic(report_document, plan_subject(report), plan_answer(report), context)
+    return with_diagnostic(report_document, subject, plan_answer(report), context)
 
 
 def _replacement_document(report: NodePlan, pool: PoolReplacement, context: DocumentContext) -> ReportDocument:
     facts = FactList.from_pairs([*replacement.fact_rows(report, pool), *requirement_rows(report)])
-    comparison = [replacement.comparison_table(pool)] if pool.options[1:] else []
+    subject = replacement.pool_subject(report, pool)
+    screen_blocks: list[Block]
+    if subject.overview is None:
+        tables = [replacement.comparison_table(pool)] if pool.options[1:] else []
+        screen_blocks = [*tables] or [facts]
+    elif pool.options[1:]:
+        tables = [pool_table(replacement.changed_pools(report, pool))]
+        screen_blocks = []
+    else:
+        tables = []
+        facts = FactList.from_pairs(requirement_rows(report))
+        screen_blocks = [facts]
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -89,18 +108,16 @@ def _replacement_document(report: NodePlan, pool: PoolReplacement, context: Docu
         key_figures=replacement.key_figures(pool),
         blocks=[
             facts,
-            *comparison,
+            *tables,
             FactList.from_pairs([*replacement.search_rows(pool), *already_pending_facts(report.cluster)]),
             *pending_reasons(report.pending),
             *preemption_blocks(report.evictions),
             *utilization_blocks(report),
         ],
-        screen_blocks=comparison or [facts],
+        screen_blocks=screen_blocks,
         prefers_tables=True,
     )
-    return with_diagnostic(
-        report_document, replacement.pool_subject(report, pool), replacement.pool_answer(report, pool), context
-    )
+    return with_diagnostic(report_document, subject, replacement.pool_answer(report, pool), context)
 
 
 def _build_charts(report: NodePlan) -> list[Chart]:
@@ -119,11 +136,7 @@ def _build_charts(report: NodePlan) -> list[Chart]:
     )
 
 
-def _blocks(report: NodePlan) -> Iterator[Block]:
-    yield from scale_up_blocks(report.cluster)
-    if report.nodes:
-        yield _added_nodes_table(report)
-    yield from pool_tables(report)
+def _detail_blocks(report: NodePlan) -> Iterator[Block]:
     yield FactList.from_pairs([*_note_rows(report), *_background_rows(report), *already_pending_facts(report.cluster)])
     if unplaceable_groups := [group for group in report.homeless if not group.already_pending]:
         yield reasons_table("pods that fit no node type", unplaceable_groups)

@@ -6,11 +6,14 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
-from kschedctl.objects.phrases import change_phrase, plural
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
+from kschedctl.reports.layout.table import Cell, CellKind, Column, Table, TableBuilder, TonedCell
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.overview.model import MAIN_RESOURCES
 from kschedctl.reports.overview.pool_wording import (
     amount_text,
@@ -22,6 +25,7 @@ from kschedctl.reports.overview.pool_wording import (
     share_change_text,
 )
 from kschedctl.reports.plan.model import BoughtNodes, GrowthCoverage, NodePlan, PlannedPool
+from kschedctl.reports.plan.pool_table import fullness_cell, size_cell
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
@@ -118,7 +122,8 @@ def pool_warnings(report: NodePlan) -> Iterator[str]:
         yield f"First raise Cluster Autoscaler's maximum for {', and for '.join(maxima)}."
     if not (raised or maxima) and (tight := next(pools_without_spare_node(report), None)):
         subject = f"Pool {pool_name(tight)}" if tight.pool else "The cluster"
-        yield f"{subject} then has no spare node. {loss_sentence('', tight.node_loss)}"
+        loss = loss_sentence("", tight.node_loss)
+        yield f"{subject} then has no spare node{f': {lower_first(loss)}' if loss else '.'}"
 
 
 def _exceeded_maxima(report: NodePlan) -> Iterator[str]:
@@ -133,17 +138,31 @@ def is_about_pools(report: NodePlan) -> bool:
     return report.growth is not None or (bool(report.pools) and all(pool.nodes_before for pool in report.pools))
 
 
+def purchases(report: NodePlan) -> list[list[BoughtNodes]]:
+    """Group the new nodes by pool and type."""
+    return grouped(report.nodes, lambda added: (added.pool, added.shape))
+
+
+def purchase_instruction(report: NodePlan) -> str:
+    """Say which nodes to add to each pool, and in which zones."""
+    texts = []
+    for same in purchases(report):
+        zones = f" ({_zones_text(same)})" if any(added.node_zone for added in same) else ""
+        texts.append(purchase_text(replace(report, nodes=same, priced=False)) + zones)
+    return f"Add {', and '.join(texts)}"
+
+
+def _zones_text(same: Sequence[BoughtNodes]) -> str:
+    if len(same) == 1:
+        return same[0].node_zone
+    if len({added.count for added in same}) == 1:
+        return f"{same[0].count} each in {', '.join(added.node_zone for added in same)}"
+    return ", ".join(f"{added.count} in {added.node_zone}" for added in same)
+
+
 def purchase_table(report: NodePlan) -> Table:
     """Tabulate the new nodes with one row for each type in a pool, so that a screen holds them all."""
-
-    def zones_text(same: Sequence[BoughtNodes]) -> str:
-        if len(same) == 1:
-            return same[0].node_zone
-        if len({added.count for added in same}) == 1:
-            return f"{same[0].count} each in {', '.join(added.node_zone for added in same)}"
-        return ", ".join(f"{added.count} in {added.node_zone}" for added in same)
-
-    table = TableBuilder(list(grouped(report.nodes, lambda added: (added.pool, added.shape))))
+    table = TableBuilder(purchases(report))
     table.add(Column("add", CellKind.NUMBER), lambda same: sum(added.count for added in same))
     table.add(
         Column("node type", CellKind.NAME_CUT), lambda same: same[0].size or same[0].instance_type or same[0].shape
@@ -153,7 +172,7 @@ def purchase_table(report: NodePlan) -> Table:
     if report.priced:
         table.add(Column("hourly", CellKind.NUMBER), lambda same: format_price(sum(added.cost for added in same)))
     if any(added.node_zone for added in report.nodes):
-        table.add(Column("zone"), zones_text)
+        table.add(Column("zone"), _zones_text)
     return Table(table.columns, table.rows, row_noun="node type")
 
 
@@ -165,11 +184,31 @@ def pool_tables(report: NodePlan) -> Iterator[Table]:
         return
     table = TableBuilder(pools)
     table.add(Column("pool", CellKind.NAME_CUT), pool_name)
-    table.add(Column("nodes", CellKind.NUMBER), lambda pool: change_phrase(pool.nodes_before, pool.nodes_after))
+    table.add(Column("now", CellKind.NUMBER), lambda pool: pool.nodes_before)
+    table.add(Column("after", CellKind.NUMBER), lambda pool: size_cell(pool.nodes_before, pool.nodes_after))
     if any(pool.size_limits for pool in pools):
-        table.add(Column("max", CellKind.NUMBER), lambda pool: pool.size_limits[0].maximum if pool.size_limits else "")
+        table.add(Column("max", CellKind.NUMBER), _maximum_cell)
     for resource in dict.fromkeys([*MAIN_RESOURCES, *(pool.fullest for pool in pools)]):
-        table.add(Column(column_title(resource)), partial(share_change_text, resource))
+        table.add(Column(column_title(resource)), partial(_share_cell, resource))
     if any(pool.node_loss for pool in pools):
-        table.add(Column("node loss then"), lambda pool: loss_cell(pool.node_loss, pool.nodes_after))
+        table.add(Column("node loss then"), _node_loss_cell)
     yield Table(table.columns, table.rows, row_noun="pool")
+
+
+def _maximum_cell(pool: PlannedPool) -> Cell:
+    if not pool.size_limits:
+        return ""
+    limit = pool.size_limits[0]
+    return TonedCell(str(limit.maximum), Tone.NO) if limit.nodes > limit.maximum else limit.maximum
+
+
+def _share_cell(resource: str, pool: PlannedPool) -> Cell:
+    return fullness_cell(share_change_text(resource, pool), pool.loads(resource)[1].share)
+
+
+def _node_loss_cell(pool: PlannedPool) -> Cell:
+    loss = pool.node_loss
+    text = loss_cell(loss, pool.nodes_after)
+    if loss and loss.survives and not loss.new_nodes:
+        return text
+    return TonedCell(text, Tone.NO if loss and loss.lacks_spare_node else Tone.MIXED)

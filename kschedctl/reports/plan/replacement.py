@@ -8,18 +8,22 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names, plural
-from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject
+from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.layout.diagnostic import NextStep, Statement, StepAction
 from kschedctl.reports.layout.document import KeyFigure
-from kschedctl.reports.layout.table import CellKind, Column, Row, Table
+from kschedctl.reports.layout.table import Cell, CellKind, Column, Row, Table, TonedCell
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.plan.model import MoveObstacle, NodePlan, PoolOption, PoolReplacement
-from kschedctl.reports.plan.safety import exposure_text, safety_sentences
+from kschedctl.reports.plan.pool_table import PoolChange, pool_table
+from kschedctl.reports.plan.safety import exposure_text, present_risk_sentences, safety_sentences
 from kschedctl.reports.plan.subject import cost_limit_step, plan_answer, state_in_plan
-from kschedctl.reports.plan.warnings import except_pinned_steps, safe_plan_command, scope_warnings
+from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings, shown_plan_command
 from kschedctl.reports.simulate.sentences import preemption_warnings
 from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.reports.wording.prices import format_price, price_decimals
+from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 
 _MIN_SHOWN_TYPES: Final = 3
 _OBSTACLE_NAMES: Final = {
@@ -71,9 +75,11 @@ def pool_subject(report: NodePlan, pool: PoolReplacement) -> ScreenSubject:
         subject = replace(
             subject,
             result=_result_text(report, pool),
+            overview=OverviewForm(table=_leading_table(report, pool)),
             evidence=list(_evidence(report, pool)),
             warnings=[
                 *map(as_sentence, pool.gives_up),
+                *(present_risk_sentences(report.safety) if pool.gives_up else ()),
                 *preemption_warnings(report.evictions),
                 *_minimum_warnings(report, pool),
                 *_scope_warnings(pool),
@@ -177,8 +183,8 @@ def _evidence(report: NodePlan, pool: PoolReplacement) -> Iterator[str]:
     is_unchanged = not (pool.removed or report.nodes)
     if is_unchanged and report.safety.minimum:
         yield "No cheaper plan survives the loss of a node as well as the pool does today."
-    elif pool.options[1:] and not (is_unchanged or report.safety.minimum):
-        yield f"Today it has {_today_text(pool)}."
+    if pool.gives_up:  # a node loss can be among them, so nothing is promised about one
+        return
     if report.safety.as_today and pool.options[0].swap:
         yield "The new nodes are at least as large as today's, so no spare capacity is lost."
     elif not (report.safety.as_today and (is_unchanged or pool.keeps_capacity)):
@@ -241,8 +247,10 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     instruction = f"{first} {nodes}, {rollouts}then drain and delete {drained}"
     price = f"The drains move {plural(pool.moved, 'pod')}{elsewhere}." if pool.moved else "No pod has to move."
     action = StepAction(instruction, [price])
-    if report.safety.minimum:
-        command = safe_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report.cluster)
+    if report.safety.minimum and pool.options[1:]:  # the node types need the rows of the command
+        action = StepAction(instruction, [price, "To save the plan, add --survive today --save-fix FILE."])
+    elif report.safety.minimum:
+        command = shown_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report)
         action = StepAction(instruction, [price, "To save the plan:"], [command])
     return NextStep([action], "tested" if report.verdict == "yes" else "")
 
@@ -271,9 +279,42 @@ def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, st
     yield "today", _today_text(pool)
     yield "after" if is_usable else "tried", _nodes_text(best.count, best.node_type) + _cost_text(best.cost)
     if len(pool.zones) > 1:
-        yield "zones", ", ".join(f"{count} in {zone}" for zone, count in pool.zones.items())
-    if is_usable and best.limited_by and not pool.options[1:]:
-        yield "limited by", best.limited_by
+        yield "zones", _zones_text(pool)
+
+
+def changed_pools(report: NodePlan, pool: PoolReplacement) -> list[PoolChange]:
+    """Return the replaced pool, and then the others whose load changes."""
+    nodes_by_pool = group_pairs((node.pool or UNNAMED_POOL, node) for node in report.rooms)
+    # Nodes without a pool label go by their instance type, which the move changes.
+    own_names = {pool.pool} & nodes_by_pool.keys() | {
+        node.pool or UNNAMED_POOL for node in report.rooms if node.before is None or node.name in pool.removed
+    }
+    nodes = [node for name in sorted(own_names) for node in nodes_by_pool.pop(name)]
+    own = PoolChange.of_nodes(pool.pool, [node for node in nodes if node.name not in pool.control_plane_nodes])
+    best = pool.options[0]
+    count_before = sum(pool.types_before.values())
+    if (own.nodes_before, own.nodes_after) != (count_before, best.count):  # those shares are not the pool's alone
+        own = PoolChange(name=pool.pool, nodes_before=count_before, nodes_after=best.count)
+    others = (PoolChange.of_nodes(name, members) for name, members in nodes_by_pool.items())
+    return [replace(own, limit=best.limited_by), *(other for other in others if other.is_changed)]
+
+
+def _leading_table(report: NodePlan, pool: PoolReplacement) -> Table:
+    """Tabulate the pools before and after. In a comparison, each node type is one such outcome."""
+    pools = changed_pools(report, pool)
+    today = f"Now: {_today_text(pool)}"
+    if pool.options[1:]:
+        table = comparison_table(pool)
+        own = pools[0]
+        if share := own.share_cell(own.fullest):
+            today += f". Requested {own.fullest}: {share}"
+        return replace(table, notes=[today, *table.notes])
+    zones = [f"After: {_zones_text(pool)}"] if len(pool.zones) > 1 else []
+    return replace(pool_table(pools), notes=[today, *zones])
+
+
+def _zones_text(pool: PoolReplacement) -> str:
+    return ", ".join(f"{count} in {zone}" for zone, count in pool.zones.items())
 
 
 def comparison_table(pool: PoolReplacement) -> Table:
@@ -288,13 +329,15 @@ def comparison_table(pool: PoolReplacement) -> Table:
     notes.append("   ".join(marks))
     if pool.not_compared:
         notes.append(f"Not tried: {format_names(pool.not_compared, 3)}")
-    columns = [Column("node type", CellKind.NAME), Column("min", CellKind.NUMBER), Column("nodes", CellKind.NUMBER)]
+    columns = [Column("node type", CellKind.NAME), Column("min", CellKind.NUMBER), Column("after", CellKind.NUMBER)]
     columns += [Column("hourly", CellKind.NUMBER)] if has_prices else []
     columns += [Column("change", CellKind.NUMBER)] if pool.cost_before else []
     # The search ranks the types that fit. The others follow by what their requests alone would cost.
     options = sorted(pool.options, key=lambda option: 0 if option.fits else _shown_size(option)[1] or inf)
     rows = [_option_row(option, pool, has_prices=has_prices) for option in options]
-    return Table([*columns, Column("limited by")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES)
+    return Table(
+        [*columns, Column("why not fewer")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES
+    )
 
 
 def search_rows(pool: PoolReplacement) -> Iterator[tuple[str, str]]:
@@ -324,7 +367,7 @@ def _is_estimate(option: PoolOption) -> bool:
 
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:
     count, cost = _shown_size(option)
-    cells: list[str | int] = [
+    cells: list[Cell] = [
         (option.node_type or "today's types") + "*" * bool(option.estimated),
         # The requests set no minimum if some pods move to other pools.
         option.by_requests.minimum if option.by_requests and option.by_requests.minimum <= count else "-",
@@ -334,11 +377,15 @@ def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) 
         decimals = price_decimals(_shown_size(other)[1] or 0 for other in pool.options)
         cells.append("-" if cost is None else f"{cost:.{decimals}f}")
     if pool.cost_before:
-        cells.append("-" if cost is None else f"{cost / pool.cost_before - 1:+.0%}")
+        change = "-" if cost is None else f"{cost / pool.cost_before - 1:+.0%}"
+        saves = option.fits and cost is not None and cost < pool.cost_before
+        cells.append(TonedCell(change, Tone.YES) if saves else change)
     limit = option.limited_by if option.fits else f"no fit: {option.limited_by}"
     if option.obstacle:
         limit = _OBSTACLE_NAMES[option.obstacle.kind] if count else "no fit: a pod is larger than a node"
-    return Row([*cells, option.uncertain or limit])
+    if option.uncertain or not option.fits:
+        return Row([*cells, TonedCell(option.uncertain or limit, Tone.MIXED if count else Tone.NO)])
+    return Row([*cells, limit])
 
 
 def _nodes_text(count: int, node_type: str) -> str:

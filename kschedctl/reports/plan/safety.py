@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
 from kschedctl.causes.base import named
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
@@ -55,21 +55,37 @@ def workload_names(workloads: Sequence[NamedObject]) -> str:
     return format_names(list(map(short_name, workloads)), 1)
 
 
-def exposure_text(minimum: BareMinimum) -> str:
+def exposure_text(minimum: BareMinimum | None) -> str:
     """Say what the bare minimum gives up."""
-    return f"a node loss can leave {workload_names(minimum.exposed) if minimum.exposed else 'pods'} pending"
+    return (
+        f"a node loss can leave {workload_names(minimum.exposed) if minimum and minimum.exposed else 'pods'} pending"
+    )
+
+
+def survival_clause(safety: PlanSafety) -> str:
+    """Say that a node loss does no more harm than today. Empty unless the plan requires that of every pool."""
+    if not safety.as_today or safety.failing_pools:
+        return ""
+    if safety.already_failing:
+        return f"a node loss is no worse than today (already at risk: {workload_names(safety.already_failing)})"
+    return "all pods still come back from a node loss"
+
+
+def present_risk_sentences(safety: PlanSafety) -> Iterator[str]:
+    """Say what fails with or without a plan."""
+    names = workload_names(safety.already_failing)
+    if pools := safety.failing_pools:
+        subject = f"Pools {join_names(pools)} have" if pools[1:] else f"Pool {pools[0]} has"
+        yield f"{subject} no spare node, today or afterward."
+    elif safety.already_failing and safety.as_today:
+        yield f"A node loss already leaves pods of {names} pending today."
+    elif safety.already_failing:
+        yield f"The failures to survive already leave pods of {names} pending, on nodes that the plan leaves alone."
 
 
 def safety_sentences(safety: PlanSafety) -> Iterator[str]:
-    """Say what a plan survives, and what fails with or without it."""
-    names = workload_names(safety.already_failing)
-    if pools := safety.failing_pools:
-        outcome = " as well as today" if safety.as_today else ""
-        others = f"pools {join_names(pools)}, which have" if pools[1:] else f"pool {pools[0]}, which has"
-        yield f"The plan survives a node loss{outcome}, except in {others} no spare node today."
-    elif safety.as_today and safety.already_failing:
-        yield f"The plan survives a node loss as well as today (already at risk: {names})."
-    elif safety.as_today:
-        yield "Afterward, all pods still come back from the loss of any one node."
-    elif safety.already_failing:
-        yield f"Such a failure already leaves pods of {names} pending, on nodes that the plan leaves alone."
+    """Say what a plan that makes nothing worse survives, or else what fails with or without it."""
+    if clause := survival_clause(safety):
+        yield as_sentence(clause)
+    else:
+        yield from present_risk_sentences(safety)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -10,7 +11,7 @@ from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
-from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.layout.node_names import failure_phrase
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.plan.any_plan import AnyPlan
@@ -20,9 +21,12 @@ from kschedctl.reports.plan.pools import (
     estimate_clause,
     estimated_growth,
     fullness_after,
+    is_about_pools,
     pool_warnings,
     pools_without_spare_node,
+    purchase_instruction,
     purchase_text,
+    purchases,
 )
 from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
@@ -36,6 +40,8 @@ from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+
+_MAX_PURCHASES_IN_STEP: Final = 3
 
 
 def plan_answer(report: NodePlan) -> Answer:
@@ -133,7 +139,7 @@ def _added_nodes_text(report: NodePlan) -> str:
 
 
 def _success_evidence(report: NodePlan) -> Iterator[str]:
-    """Say why the plan needs nodes, and how close to the optimum it is."""
+    """Say why the plan needs nodes."""
     if not report.nodes:
         return
     if report.tight_cost is not None:
@@ -143,9 +149,13 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         return
     for entry in blocked_of_groups((), report.pending_without)[:1]:
         pods = plural(sum(group.count for group in report.pending_without), "pod")
-        yield f"Without new nodes, {pods} cannot be scheduled."
-        yield as_sentence(f"for {short_name(entry.workload)}, {entry.cause.reason}")
-    if report.bound is not None:
+        reason = f"for {short_name(entry.workload)}, {entry.cause.reason}"
+        yield as_sentence(f"without new nodes, {pods} cannot be scheduled: {reason}")
+
+
+def bound_notes(report: NodePlan) -> Iterator[str]:
+    """Say how close to the optimum a plan is."""
+    if report.nodes and report.bound is not None and report.tight_cost is None:
         bound = max(report.bound, 1) if report.pending_without and not report.priced else report.bound
         gap = room_for_saving_sentence(report.cost, bound, report.survives, has_prices=report.priced)
         yield gap or optimal_plan_sentence(has_prices=report.priced)
@@ -175,8 +185,25 @@ def _warnings(report: NodePlan) -> Iterator[str]:
     yield from scope_warnings(report)
 
 
+def has_purchase_step(report: NodePlan) -> bool:
+    """Return whether the next step lists the new nodes, so that a screen needs no table of them."""
+    is_short = len(purchases(report)) <= _MAX_PURCHASES_IN_STEP
+    return _is_ready_to_buy(report) and is_about_pools(report) and bool(report.pools) and is_short
+
+
+def _is_ready_to_buy(report: NodePlan) -> bool:
+    """Return whether neither a doubt nor a finding in the headline has a step that comes first."""
+    has_other_step = any(caveat.summary and caveat.next_step for caveat in report.cluster.caveats)
+    return bool(report.nodes) and report.verdict == "yes" and not has_other_step
+
+
 def _steps(report: NodePlan) -> Iterator[NextStep]:
     if report.possible:
+        if _is_ready_to_buy(report):
+            instruction = purchase_instruction(report) if has_purchase_step(report) else "Add the nodes in the table"
+            lacks_spare = any(pools_without_spare_node(report)) and not any(report.survives.values())
+            hints = ["For a spare node too, plan with --survive nodes=1."] if lacks_spare else []
+            yield NextStep([StepAction(instruction, hints)])
         if not report.nodes and any(pools_without_spare_node(report)):
             command = follow_up_command(["check"], report.cluster, has_changes=True)
             yield NextStep.untested("List the workloads at risk after the growth, and their fixes", command)

@@ -8,7 +8,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.reports.layout.diagnostic import NextStep
-from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.plan.any_plan import AnyPlan
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.wording.follow_up import follow_up_command
@@ -42,7 +41,8 @@ def except_pinned_steps(report: AnyPlan) -> list[NextStep]:
     ]
 
 
-def safe_plan_command(words: Sequence[str], output: Sequence[str], cluster: ClusterSummary) -> str:
-    """Return the command that selects the recommended plan, with the options for some `output`."""
-    selection = [] if _SURVIVE_TODAY in (cluster.arguments or ()) else _SURVIVE_TODAY
-    return follow_up_command(words, cluster, further_changes=[*selection, *output], has_changes=True)
+def shown_plan_command(words: Sequence[str], output: Sequence[str], plan: AnyPlan) -> str:
+    """Return the command that selects the plan of a screen, with the options for some `output`."""
+    is_implied = plan.safety.as_today and _SURVIVE_TODAY not in (plan.cluster.arguments or ())
+    selection = _SURVIVE_TODAY if is_implied else []
+    return follow_up_command(words, plan.cluster, further_changes=[*selection, *output], has_changes=True)

@@ -164,7 +164,17 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions) -> str:
 
 
 def _max_height(document: ReportDocument) -> int:
-    return SCREEN_LINES if document.verdict.display_tone is Tone.YES else TALL_SCREEN_LINES
+    verdict = document.verdict
+    tone = verdict.tone if _may_count_notes(document) else verdict.display_tone
+    return SCREEN_LINES if tone is Tone.YES else TALL_SCREEN_LINES
+
+
+def _may_count_notes(document: ReportDocument) -> bool:
+    """Return whether an overview can shorten its findings to a count without hiding a cause or a doubt."""
+    diagnostic = document.diagnostic
+    if diagnostic is None or diagnostic.table is None:
+        return False
+    return document.prefers_tables and not (diagnostic.doubts or diagnostic.other_causes)
 
 
 def _height(text: str, display: DisplayOptions) -> int:
@@ -178,18 +188,18 @@ def _limits_to_try(document: ReportDocument, display: DisplayOptions) -> Sequenc
         return _LIMITS_FOR_TABLES if document.prefers_tables else _LIMITS
     sentences = Diagnostic(diagnostic.evidence, diagnostic.warnings, table=diagnostic.table)
     above_step = replace(document, diagnostic=sentences, screen_blocks=(), header_line="", changes=())
-    shortest = _LIMITS_FOR_OVERVIEWS[-1]
+    shortest = _LIMITS_FOR_OVERVIEWS[-1]._replace(counts_findings=_may_count_notes(document))
 
     def height(part: ReportDocument, rows: int) -> int:
         parts = _screen_parts(part, display, shortest._replace(table_rows=rows))
         return _height(render_to_string(parts, display), display)
 
     rows = min(len(diagnostic.table.rows), shortest.table_rows)
-    while rows > _MIN_OVERVIEW_ROWS and (
+    while rows > (diagnostic.table.min_rows or _MIN_OVERVIEW_ROWS) and (
         height(above_step, rows) > SCREEN_LINES - _STEP_START_LINES or height(document, rows) > _max_height(document)
     ):
         rows -= 1
-    return [limits._replace(table_rows=rows) for limits in _LIMITS_FOR_OVERVIEWS]
+    return [limits._replace(table_rows=rows) for limits in (*_LIMITS_FOR_OVERVIEWS, shortest)]
 
 
 def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: ScreenLimits) -> Iterator[RenderableType]:

@@ -1,0 +1,65 @@
+"""Which nodes a plan removes, and how to carry that out."""
+
+from __future__ import annotations
+
+from itertools import accumulate
+from typing import Final
+
+from kschedctl.objects.phrases import join_with_remainder, lower_first, plural
+from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.diagnostic import NextStep, StepAction
+from kschedctl.reports.layout.node_names import shared_suffix
+from kschedctl.reports.plan.warnings import shown_plan_command
+from kschedctl.reports.wording.sentences import join_names
+
+_MAX_LIST_WIDTH: Final = 240
+"""About three rows, which is what the command that lists the nodes would take."""
+_SAMPLE_WIDTH: Final = 60
+
+
+def removal_sentence(plan: Consolidation) -> str:
+    """Name the nodes in drain order, or else the first of them."""
+    if _names_all_nodes(plan):
+        rounds = grouped(plan.nodes, lambda node: node.round)
+        nodes = ", then ".join(join_names([node.name for node in same], _MAX_LIST_WIDTH) for same in rounds)
+    else:
+        sample = plan.nodes[: max(_fitting_count(plan, _SAMPLE_WIDTH), 1)]
+        nodes = join_with_remainder([node.name for node in sample], len(plan.nodes))
+    evictions = f" in {plan.moves} evictions" if plan.moves > plan.moved else ""
+    pods = plural(plan.moved, "pod") if plan.moved else "no pod"
+    return f"The plan removes {nodes}, which moves {pods}{evictions}."
+
+
+def _names_all_nodes(plan: Consolidation) -> bool:
+    return _fitting_count(plan, _MAX_LIST_WIDTH) == len(plan.nodes)
+
+
+def _fitting_count(plan: Consolidation, max_width: int) -> int:
+    suffix = shared_suffix([node.name for node in plan.rooms])
+    widths = accumulate(len(f"{node.name.removesuffix(suffix)}, ") for node in plan.nodes)
+    return sum(width <= max_width for width in widths)
+
+
+def removal_step(plan: Consolidation) -> NextStep:
+    """Say how to remove the nodes, and how to list them unless `removal_sentence` names them all."""
+    instruction = "Cordon these nodes, then drain them one at a time in that order"
+    if not plan.nodes[1:]:
+        instruction = f"Drain and delete {plan.nodes[0].name}"
+    elif plan.rounds > 1:
+        instruction = f"In each of the {plan.rounds} rounds (-o wide), cordon its nodes, then drain them one at a time"
+    is_resized = bool(plan.right_sizing and plan.right_sizing.workloads)
+    if is_resized:
+        if any(caveat.code == "right-size-placement" for caveat in plan.cluster.caveats):
+            instruction = "Run plan --shrink on a new snapshot"
+        rollout = "Roll out the new requests (--save-fix) and watch for OOM kills"
+        instruction = f"{rollout}. Afterward, {lower_first(instruction)}"
+    elif autoscaler_removes_nodes(plan.scale_down):
+        wait = "Apply the changes and wait" if plan.changes else "Wait"
+        instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
+    if not _names_all_nodes(plan):
+        command = shown_plan_command(["plan", "--shrink"], ["-o", "name"], plan)
+        return NextStep([StepAction(instruction, [f"To list all {len(plan.nodes)}:"], [command])])
+    hints = ["To list them, add --survive today -o name."] if plan.safety.minimum and plan.nodes[1:] else []
+    return NextStep([StepAction(instruction, hints)])
