@@ -19,7 +19,7 @@ def test_plan_explains_why_pods_are_pending_without_new_nodes(ask):
     assert [len(group["pods"]) for group in report["pendingWithout"]] == [1]
     summary = cli.run(*PLAN.split(), "r.json", "-o", "html").stdout.partition(">Charts<")[0]
     assert "each pod requests 3 cpu, but no node has" in summary
-    assert "Node type" in summary
+    assert f"Add 1 {report['nodes'][0]['shape']} node" in summary
 
 
 def test_plan_names_the_node_failure_that_requires_new_nodes(ask):

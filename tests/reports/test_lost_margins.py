@@ -38,7 +38,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
         screen = run("view", "report.json", "-o", "table").out
         assert " ".join(warnings) in " ".join(screen.split())
         if plan == "shrink":  # The warnings must not hide the first node to remove.
-            assert ["1", report.nodes[0].name] in [line.split()[:2] for line in screen.splitlines()]
+            assert f"The plan removes {report.safe_plan.nodes[0].name}" in " ".join(screen.split())
 
 
 @pytest.mark.slow

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.reports.consolidation.model import Consolidation, StayingNodes
-from kschedctl.reports.layout.table import TonedCell
+from kschedctl.reports.layout.table import Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
-from kschedctl.reports.plan.pool_table import PoolChange
+from kschedctl.reports.plan.pool_table import PoolChange, pool_table
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 
 NEEDED_HOLDS: Final = ("room", "failure", "restart")
@@ -29,7 +29,14 @@ _MAX_DETAILED_POOLS: Final = 2
 _CONTROL_PLANE: Final = "control plane"
 
 
-def pool_changes(plan: Consolidation) -> list[PoolChange]:
+def shrink_table(plan: Consolidation) -> Table:
+    """Tabulate the pools. Their sizes add up to the headline, so unlike those of `capacity`, they have all nodes."""
+    closed = sum(node.closed is not None for node in plan.rooms)
+    notes = [f"NOW includes {plural(closed, 'unschedulable node')}"] if closed else []
+    return replace(pool_table(_pool_changes(plan)), notes=notes)
+
+
+def _pool_changes(plan: Consolidation) -> list[PoolChange]:
     """Return all pools: those that lose the most nodes first, then others that change, then the largest."""
     if not plan.rooms:  # a report that was saved with -q does not say which pool a kept node is in
         limit = _limit_text(plan, plan.stays)

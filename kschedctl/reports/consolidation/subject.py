@@ -11,7 +11,7 @@ from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.consolidation.margins import margin_sentences, minimum_sentence
 from kschedctl.reports.consolidation.model import Consolidation
-from kschedctl.reports.consolidation.pools import NEEDED_HOLDS, pool_changes
+from kschedctl.reports.consolidation.pools import NEEDED_HOLDS, shrink_table
 from kschedctl.reports.consolidation.removals import removal_sentence, removal_step
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
@@ -19,7 +19,6 @@ from kschedctl.reports.drain.scale_down import managed_nodes
 from kschedctl.reports.drain.scale_down_summary import autoscaler_removes_nodes, scale_down_outlook, with_scale_down
 from kschedctl.reports.layout.diagnostic import CloserLook, NextStep
 from kschedctl.reports.layout.node_names import failure_phrase
-from kschedctl.reports.plan.pool_table import pool_table
 from kschedctl.reports.plan.safety import BareMinimum
 from kschedctl.reports.plan.subject import state_in_plan
 from kschedctl.reports.plan.warnings import except_pinned_steps, scope_warnings
@@ -72,7 +71,7 @@ def _subject(report: Consolidation) -> ScreenSubject:
     plan = report.safe_plan or report
     subject = replace(
         subject,
-        overview=OverviewForm(table=pool_table(pool_changes(plan))),
+        overview=OverviewForm(table=shrink_table(plan)),
         evidence=[] if plan.nodes else list(_potential_sentences(report)),
         warnings=[*right_sizing_sentences(plan), *_price_warnings(report), *subject.warnings],
     )
