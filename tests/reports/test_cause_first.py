@@ -89,7 +89,7 @@ def test_already_pending_pods_have_their_own_label(report, command):
 
     assert re.search(
         r"Already pending: +default/stale|default/stale is already pending",
-        report(command, "--no-fixes", "-o", "wide", objects=[STALE]).stdout,
+        report(command, "--no-fixes", "-o", "wide", objects=[STALE]).text,
     )
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 

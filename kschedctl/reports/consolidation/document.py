@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from msgspec.structs import replace
-
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_total
-from kschedctl.reports.consolidation.model import Consolidation, StayingNodes
+from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks
 from kschedctl.reports.consolidation.subject import shrink_answer, shrink_subject
 from kschedctl.reports.diagnostic.build import with_diagnostic
@@ -69,12 +67,10 @@ def _build_charts(report: Consolidation) -> list[Chart]:
     for node in report.nodes:
         label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
         removed.setdefault(label, {})[node.name] = f"{label}, {plural(node.pods, 'pod')} to move"
-    kept = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in _kept_groups(report)}
+    kept: dict[str, dict[str, str]] = {}
+    for group in report.stays:  # untried nodes have one text, whatever keeps them
+        kept.setdefault(f"kept: {group.text}", {}).update(dict.fromkeys(group.nodes, group.text))
     return capacity_charts("removed and kept nodes", [*removed.items(), *kept.items()], report.rooms, bad_labels=kept)
-
-
-def _kept_groups(report: Consolidation) -> list[StayingNodes]:
-    return [group if group.tried else replace(group, text=f"{group.text} (not tried)") for group in report.stays]
 
 
 def _screen_blocks(report: Consolidation) -> Iterator[Block]:
@@ -89,7 +85,7 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield _removals_table(report)
     yield from pending_reasons(report.lacking)
     if report.stays:
-        yield ReasonsTable.single_group("why nodes are kept", _kept_groups(report))
+        yield ReasonsTable.single_group("why nodes are kept", report.stays)
     yield from scale_down_by_reason(report.scale_down)
     yield FactList.from_pairs(_note_rows(report))
     yield from utilization_blocks(report)

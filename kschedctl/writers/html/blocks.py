@@ -204,8 +204,7 @@ def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) ->
         return element("span", joined_names, class_="whole")
     shown_name_count = max(1, joined_names.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
     first_names = f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
-    groups = count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS)
-    group_counts = f"{len(node_names)} nodes {groups[0]}" if len(groups) == 1 else ", ".join(groups)
+    group_counts = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
     return element("details", element("summary", group_counts or first_names, class_="whole"), joined_names)
 
 
