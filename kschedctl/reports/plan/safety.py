@@ -26,7 +26,7 @@ class BareMinimum(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[int, doc("Number of nodes that the pool then has, or with --shrink, the cluster.")]
     node_type: Annotated[str, doc("Their type. Empty with --shrink.")] = ""
     cost: Annotated[float | None, doc("Their hourly cost, if it is known.")]
-    verified: Annotated[bool, doc("False if the count is an estimate from one order of events.")] = True
+    verified: Annotated[bool, doc("False if the count is an estimate.")] = True
     exposed: Annotated[list[NamedObject], doc("Workloads that a node loss can then leave with more pending pods.")]
 
 

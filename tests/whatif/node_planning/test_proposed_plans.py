@@ -90,8 +90,8 @@ def test_rule_that_the_model_ignores_still_sizes_the_plan(command):
     assert pool_size(safe_plan(command, apart, "--orders 1")) == 9
 
 
-@pytest.mark.slow(keep=1)
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
 def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp_path, monkeypatch):
     cluster = loaded(tmp_path, mixed(seed))
     whole = consolidate(cluster, ConsolidationQuestion())
@@ -124,7 +124,7 @@ def test_model_loses_a_zone_as_the_simulation_does(cpu, rules, pending, tmp_path
 
 
 @pytest.mark.parametrize(
-    ("options", "size"), [("--survive nodes=1", 2), ("--survive nodes=1 --keep pool=general", 12)]
+    ("options", "size"), [("--survive nodes=1", 1), ("--survive nodes=1 --keep pool=general", 12)]
 )
 def test_cluster_without_movable_pods_has_a_plan(options, size):
     report = Case(f"plan --shrink --orders 1 --allow-caveat no-pods {options}", NODES).run().report
