@@ -299,6 +299,15 @@ def _with_fixes(
     from kschedctl.reports.suggest.compat_keys import with_pod_fixes
 
     announce_failure(request.cluster, observer)
+    if is_rejected and request.listed_in is not None and search_limits is not FULL_LIMITS:
+        from kschedctl.operations.shared.fixes.shared_search import limits_within, shared_fixes
+
+        # --costs and --since rank the fixes of each pod in their own way.
+        if fix_costs is COSTS and request.cluster.earlier is None:
+            explain_again = partial(explain_request, search_limits=None, with_node_capacities=False)
+            if fixes := shared_fixes(request.listed_in, request.pod.full_name, explain_again):
+                return with_pod_fixes(report, fixes).with_only_savable_fixes()
+        search_limits = limits_within(request.listed_in, search_limits)
     preview = scale_up.preview if scale_up else None
     cause = rejection if isinstance(rejection, BlockCause) and not report.needs_preemption else None
     fixes = fixes_for_pod(request, report, cause, preview, search_limits, fix_costs) if is_rejected else []

@@ -67,7 +67,7 @@ def fix_report(fix: Fix) -> FixReport:
         earlier += changes_of(single_fix.steps)
     is_for_workload = fix.scope == "workload"
     return FixReport(
-        text=_with_places(fix.steps) if is_for_workload else ". ".join(step.text for step in steps),
+        text=_with_places(fix.steps) if is_for_workload and fix.text else ". ".join(step.text for step in steps),
         proof=fix.proof,
         risk=str(fix.risk),
         helps=list(map(named, sorted(fix.helps))),

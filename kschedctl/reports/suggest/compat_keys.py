@@ -107,6 +107,7 @@ def _with_option(consequence: str, fix: FixReport) -> str:
 
 def _suggestion_report(fix: Fix, report: FixReport) -> SuggestionReport:
     (step,) = fix.steps
+    step = replace(step, text=step.text or report.text)  # Only a report words the new nodes of several pods.
     candidates = fix.candidates or (step.as_candidate(),)
     result = fix.verification
     assert fix.target is not None

@@ -63,7 +63,17 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 
 if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
     from kschedctl.operations.shared.inputs.scale_up import PodScaleUp
+
+
+class PendingList:
+    """The requests for pending pods that are listed together, and the fixes that a search has found for several."""
+
+    def __init__(self, requests: Sequence[PodEvaluationRequest]) -> None:
+        self.requests = requests
+        self.workload_count = len({request.owner for request in requests})
+        self.fix_by_pod: dict[str, Fix] | None = None
 
 
 class PodEvaluationRequest(Struct, frozen=True):
@@ -84,6 +94,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         origin: For a pod from a manifest, `cluster` without the other manifests.
         statuses: How many pods the workloads of these pods have, if the question is about workloads.
         pending_workloads: If it stands for all pending pods of its workload, the workloads with such a request.
+        listed_in: The list of pending pods that it is from.
     """
 
     cluster: Cluster
@@ -100,6 +111,7 @@ class PodEvaluationRequest(Struct, frozen=True):
     origin: Cluster | None = None
     statuses: Sequence[WorkloadProgress] = ()
     pending_workloads: frozenset[WorkloadKey] = frozenset()
+    listed_in: PendingList | None = None
 
     @property
     def owner(self) -> WorkloadKey:
@@ -348,7 +360,8 @@ def requests_for_pending_pods(
     for group in group_equivalent_pods(cluster.session, pending_pods):
         first, *equivalent_pods = sorted(group, key=lambda pod: _recorded_message(pod) is None)
         requests.append(PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent_pods))
-    return requests
+    pending_list = PendingList(requests)
+    return [replace(request, listed_in=pending_list) for request in requests]
 
 
 def requests_for_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
