@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.operations.shared.inputs.pod_selection import (
     PodEvaluationRequest,
@@ -16,7 +17,7 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.document import ReportDocument
-from kschedctl.reports.model import Report
+from kschedctl.reports.model import NamedObject, Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
@@ -27,6 +28,10 @@ from .options import ReportOptions
 from .output import ReportedAnswers, display_options, emit_chunks
 from .pod_selection import SelectedPods
 from .save_fix import FixFile, save_first_fix
+
+if TYPE_CHECKING:
+    from kschedctl.reports.explain.workload_overview import FixFinder
+    from kschedctl.reports.preempt.model import Preemption
 
 A = TypeVar("A", bound=Report)
 
@@ -52,11 +57,13 @@ def print_pod_results(
     *,
     has_details: bool = False,
     fix_file: FixFile | None = None,
+    outline: Callable[[PodEvaluationRequest], Preemption] | None = None,
 ) -> ExitCode:
     """Print the results and return the exit code.
 
     The default view is one screen, unless `has_details` says that an option asks for more. In other views, a list of
     several pending pods or stuck workloads starts with an overview. `fix_file` gets the first fix.
+    `outline` evaluates a pod for the overview of `preempt`.
     """
     named_reports = [] if selection.pending else list(pod_reports)
     outcome_recorder = _OutcomeRecorder(named_reports or pod_reports, ReportedAnswers(caveats=selection.caveats))
@@ -64,7 +71,13 @@ def print_pod_results(
     shared_fixes = cache(selection.shared_fixes)
     report_list = ReportList(outcome_recorder, shared_fixes, selection.caveats)
 
-    def find_fixes() -> list[FixReport]:
+    def overview_fixes(workloads: Collection[NamedObject]) -> list[FixReport]:
+        # --save-fix writes the fix for all workloads, so the report must show that one.
+        return selection.fixes_for(workloads) if workloads and fix_file is None else shared_fixes()
+
+    def find_fixes(workloads: Collection[NamedObject]) -> list[FixReport]:
+        if workloads and selection.pending:
+            return overview_fixes(workloads)
         summary = report_list.summary
         # The pods of a long list have no fixes of their own.
         return summary.fixes or (shared_fixes() if summary.verdict == "no" else [])
@@ -79,7 +92,8 @@ def print_pod_results(
         ]
         chunks = one_screen(write_report, reports, display, find_fixes)
     else:
-        overviews = _overviews(selection, named_reports, headline, report, shared_fixes)
+        overviews = _preemption_overviews(selection, outline, report, overview_fixes) if outline else []
+        overviews = overviews or _overviews(selection, named_reports, headline, report, overview_fixes)
         may_repeat = report.output is Format.TABLE and not report.quiet and len(named_reports) > 1
         chunks = write_report(_without_repeats(list(report_list)) if may_repeat else report_list, display, overviews)
     emit_chunks(chunks, report)
@@ -100,7 +114,7 @@ def _overviews(
     named_reports: Sequence[Report],
     headline: HeadlineBuilder,
     report: ReportOptions,
-    find_fixes: Callable[[], Sequence[FixReport]],
+    find_fixes: FixFinder,
 ) -> list[ReportDocument]:
     """Return what precedes the reports. Building an overview raises any error before output starts."""
     stuck = selection.stuck
@@ -115,14 +129,37 @@ def _overviews(
             overview_of(selection.requests)  # only for its errors
         return []
     from kschedctl.reports.explain.several import overview_documents
+
+    listed, find_fixes = _for_output(stuck.outlines() if stuck else failures, find_fixes, report)
+    context = document_context(display_options(report))
+    return overview_documents(listed, context, find_fixes, is_page=report.output is Format.HTML)
+
+
+def _preemption_overviews(
+    selection: SelectedPods,
+    outline: Callable[[PodEvaluationRequest], Preemption],
+    report: ReportOptions,
+    find_fixes: FixFinder,
+) -> list[ReportDocument]:
+    """Start the longer formats with the table of the default view, if that has one."""
+    is_long_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) and not report.quiet
+    if not (is_long_format and selection.pending and selection.requests[1:]):
+        return []
+    from kschedctl.reports.preempt.several import preemption_summary
+
+    listed, find_fixes = _for_output(list(map(outline, selection.requests)), find_fixes, report)
+    summary = preemption_summary(listed, document_context(display_options(report)), find_fixes)
+    has_table = summary.diagnostic is not None and summary.diagnostic.table is not None
+    return [replace(summary, header_line="", changes=(), is_summary=True)] if has_table else []
+
+
+def _for_output(reports: list[A], find_fixes: FixFinder, report: ReportOptions) -> tuple[list[A], FixFinder]:
+    """Mask what a published format shows. Only the reports show which values of the fixes are rejected."""
+    if not report.output.is_published:
+        return reports, find_fixes
     from kschedctl.reports.masking import masked
 
-    context = document_context(display_options(report))
-    listed = stuck.outlines() if stuck else failures
-    if report.output.is_published:  # only the reports show which values of the fixes are rejected
-        is_page = report.output is Format.HTML
-        return overview_documents(masked(listed), context, lambda: masked((listed, find_fixes()))[1], is_page=is_page)
-    return overview_documents(listed, context, find_fixes)
+    return masked(reports), lambda workloads: masked((reports, find_fixes(workloads)))[1]
 
 
 def _pending_overview(requests: Sequence[PodEvaluationRequest], headline: HeadlineBuilder) -> ReportDocument:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -31,7 +31,7 @@ from kschedctl.operations.shared.inputs.pod_selection import (
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.model import Caveat, Report
+from kschedctl.reports.model import Caveat, NamedObject, Report
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -90,6 +90,14 @@ class SelectedPods(Struct, frozen=True):
         from kschedctl.operations.explain.shortfalls import fixes_for_selection
 
         return fixes_for_selection(self.requests, self.stuck) if self.requests or self.stuck else []
+
+    def fixes_for(self, workloads: Collection[NamedObject]) -> list[FixReport]:
+        """Search for the fixes of some of the listed workloads."""
+        from kschedctl.operations.explain.row_fixes import fixes_for_workloads
+
+        if not self.pending:
+            return self.shared_fixes()
+        return fixes_for_workloads(workloads, self.requests, self.stuck)
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""

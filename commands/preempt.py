@@ -123,4 +123,5 @@ def preempt(
             preempt_headline,
             report,
             fix_file=fix_file,
+            outline=lambda request: evaluate_preemption(request, rooms=False).outline(),
         )

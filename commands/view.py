@@ -65,7 +65,7 @@ def view(
             document = no_pending_pods_document(report_list.summary.findings, document_context(display))
             yield from write_report(report_list, display, [document])
         elif report.output is Format.TABLE and not report.quiet:
-            yield from one_screen(write_report, list(report_list), display, lambda: report_list.summary.fixes)
+            yield from one_screen(write_report, list(report_list), display, lambda _: report_list.summary.fixes)
         else:
             yield from write_report(report_list, display)
 

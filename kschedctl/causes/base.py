@@ -187,6 +187,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Return `text` without what differs between workloads with the same cause."""
         return self.text()
 
+    def shared_text(self) -> str:
+        """Return a short clause for a table row that lists several workloads. If it is empty, the row has `text`."""
+        return ""
+
     def key(self) -> str:
         """Return the string by which reports group workloads that have the same cause on the same nodes."""
         return self.summary()

@@ -238,6 +238,15 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             summary += f", and {self.origin.owner.kind} {self.origin.owner.name} sets the request"
         return summary
 
+    def shared_text(self) -> str:
+        """Name the resource and the nodes of a shortage, without the amounts."""
+        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not self._states_amounts:
+            return ""
+        if self.main.too_large:
+            return self.summary()
+        place = self.origins.scope or "on the usable nodes"
+        return f"not enough free {self.main.cause.key} {place}"
+
     def _is_limited_by(self, code: CauseCode) -> bool:
         return any(limit.cause.code == code for limit in self.narrowing.limits)
 

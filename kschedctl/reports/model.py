@@ -202,6 +202,9 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     stated_changes: Annotated[list[str], doc("The ends of the paths whose earlier values `text` gives.")] = []
     proposals: Proposals = []
     failed_test: FailedTest = ""
+    shared_reason: Annotated[
+        str, doc("`reason` without this workload's own names and figures, for a group. Empty if it has no such form.")
+    ] = ""
 
     def __post_init__(self) -> None:
         # Programs use `code.name` and `is` as well as string operations, and a StrEnum member supports them all.

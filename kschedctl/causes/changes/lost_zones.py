@@ -46,6 +46,10 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
             return f"{self.origin.demand or self.origin.requirement}, and that zone has no node left"
         return f"no node is left that matches {self.origin.requirement}"
 
+    def shared_text(self) -> str:
+        """See `BlockCause.shared_text`."""
+        return f"its volume is in {self.zones}" if self.origin.bound_claim else ""
+
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         if not self.names_fault:

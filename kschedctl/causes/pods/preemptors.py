@@ -76,6 +76,11 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
         """Return the preemption without its hint, so that a cause such as a pool at its limit keeps its advice."""
         return [replace(self.preemption, hint="")]
 
+    def shared_text(self) -> str:
+        """See `BlockCause.shared_text`."""
+        symptom = self.symptom.shared_text()
+        return symptom and f"preempted, and {symptom}"
+
     def summary(self) -> str:
         """See `BlockCause.summary`."""
         return f"preempted by {titles(self.preemption.preemptors)}"

@@ -168,7 +168,7 @@ class DiagnosedQuestion(Generic[ReportT]):
                 if question.is_answered_by_main or question.ask_again is None:
                     advice = self._advice(prepared)
                     report = advice.with_workload_fixes(report, self.scale_up)
-                    fixes = advice.fixes
+                    fixes = [*advice.fixes, *advice.for_loss_alone()]
                 else:
                     fixes = self._fixes_asked_again(prepared, question.ask_again)
                 report = with_fixes(report, fixes) if fixes else report

@@ -105,6 +105,7 @@ def _cause_in_words(cause: BlockCause, workload: WorkloadKey) -> BlockedCause:
         type=str(cause.precise_code),
         text=cause.exact_message() or _joined(reason, evidence),
         reason=reason,
+        shared_reason=cause.shared_text(),
         names_workload=cause.names_workload,
         evidence=evidence,
         asides=cause.asides(),

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import as_sentence, format_names, plural
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
-from kschedctl.reports.diagnostic.causes import cause_key, root_reason
+from kschedctl.reports.diagnostic.causes import cause_key
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.model import Explanation
@@ -21,6 +22,7 @@ from kschedctl.reports.explain.not_started import is_slow_to_start, not_started_
 from kschedctl.reports.explain.pod_states import pod_label, pod_title, ready_text
 from kschedctl.reports.explain.running_summary import running_summary
 from kschedctl.reports.explain.screen_tables import screen_blocks
+from kschedctl.reports.explain.sentences import victims_phrase
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_status
 from kschedctl.reports.explain.subject import (
     explain_answer,
@@ -28,9 +30,16 @@ from kschedctl.reports.explain.subject import (
     leads_with_present,
     without_stated_finding,
 )
+from kschedctl.reports.explain.workload_overview import (
+    FixFinder,
+    ListedWorkload,
+    has_unrelated_causes,
+    total_text,
+    with_overview,
+    workload_rows,
+)
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.kueue.document import with_kueue_subject
-from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.document import Block, DocumentContext, Headline, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
@@ -151,7 +160,7 @@ def summary_document(
     else:
         subject = replace(
             subject,
-            warnings=[*subject.warnings, *_total_shortfall(reports, answer), *_other_pods_text(reports[1:], answer)],
+            warnings=[*subject.warnings, *_other_pods_text(reports[1:], answer)],
         )
         tables = _failure_tables(reports, answer, context)
         answer = without_stated_finding(answer, first)
@@ -169,7 +178,7 @@ def summary_document(
 def overview_documents(
     reports: Sequence[Explanation],
     context: DocumentContext,
-    find_fixes: Callable[[], Sequence[FixReport]],
+    find_fixes: FixFinder,
     *,
     is_page: bool = False,
 ) -> list[ReportDocument]:
@@ -177,29 +186,64 @@ def overview_documents(
     if len(_without_consequences(reports)) < 2 or root_report(reports) is not None:
         return []
     failures = [report for report in reports if report.verdict == "no"]
-    fixes = find_fixes() if len(failures) > 1 else ()
+    if overview := stuck_overview(reports, context, find_fixes, is_index=is_page):
+        return [overview if is_page else replace(overview, header_line="", changes=(), is_summary=True)]
+    fixes = find_fixes(()) if len(failures) > 1 else ()
     document = summary_document(reports, context, fixes)
-    if is_page and all(map(_statuses, failures)) and any(_lacking_pods(failures).values()):
-        return [_as_index(document, _worst_first(_without_consequences(reports)))]
     return [replace(document if fixes else without_steps(document), header_line="", changes=(), is_summary=True)]
 
 
-def _as_index(summary: ReportDocument, reports: Sequence[Explanation]) -> ReportDocument:
-    """Put a row for each workload in place of the first cause and its facts, which its own report has."""
-    assert summary.diagnostic is not None
-    failures = [report for report in reports if report.verdict == "no"]
-    counts = [count for count in _lacking_pods(failures).values() if count]
-    text = f"{plural(len(counts), 'workload')} {'are' if counts[1:] else 'is'} short of {plural(sum(counts), 'pod')}"
-    others = [report for report in reports if report.verdict != "no"]
-    warnings = list(_other_pods_text(others, explain_answer(failures[0])))
-    tested_steps = [step for step in summary.diagnostic.steps[:1] if step.proof]
-    return replace(
-        summary,
-        verdict=Headline(Tone.NO, text),
-        diagnostic=Diagnostic(warnings=warnings, steps=tested_steps, doubts=summary.diagnostic.doubts),
-        blocks=_workload_tables(failures, with_causes=True),
-        is_index=True,
+def stuck_overview(
+    reports: Sequence[Explanation], context: DocumentContext, find_fixes: FixFinder, *, is_index: bool = False
+) -> ReportDocument | None:
+    """Tabulate the cluster's workloads if their causes are unrelated. A page's index is a table for one cause too."""
+    reports = _worst_first(_without_consequences(reports))
+    parts = [(explain_subject(report), explain_answer(report)) for report in reports]
+    subject, answer = merged_diagnosis(parts)
+    failures = [(report, *part) for report, part in zip(reports, parts, strict=True) if part[1].blocked]
+    if not failures or not all(any(status.lacking for status in _statuses(report)) for report, *_ in failures):
+        return None
+    are_unrelated = has_unrelated_causes(subject, answer)
+    if not (is_index or are_unrelated):
+        return None
+    totals = _pod_totals([report for report, *_ in failures])
+    rows = workload_rows(
+        [
+            ListedWorkload(entry, totals.get(entry.workload), remark=_way_out(report, own_subject))
+            for report, own_subject, own_answer in failures
+            for entry in own_answer.blocked
+        ]
     )
+    first = reports[0]
+    total = total_text(rows, is_predicted=bool(first.cluster.changes))
+    subject, answer = with_overview(
+        subject, answer, rows, total, find_fixes(rows[0].workloads if are_unrelated else ())
+    )
+    warnings = [*subject.warnings, *_other_pods_text(reports[1:], answer)]
+    document = ReportDocument(
+        header_line=header_line(first, context.now),
+        changes=first.cluster.changes,
+        screen_blocks=[],
+        nodes=first.nodes,
+        is_index=is_index,
+    )
+    return with_diagnostic(document, replace(subject, warnings=warnings, uncounted_nodes=""), answer, context)
+
+
+def _pod_totals(reports: Sequence[Explanation]) -> dict[NamedObject, int]:
+    """Count all pods of each workload. The surge pods of a rollout come on top of its replicas."""
+    statuses = group_pairs((status.workload, status) for report in reports for status in _statuses(report))
+    return {
+        workload: max(own[0].desired or 0, own[0].ready + sum(status.lacking for status in own))
+        for workload, own in statuses.items()
+    }
+
+
+def _way_out(report: Explanation, subject: ScreenSubject) -> str:
+    """Say how a pending pod gets a node without any fix, if it does."""
+    if report.preemption is not None and report.needs_preemption:
+        return f"fits only by preempting {victims_phrase(report.preemption)}"
+    return subject.uncounted_nodes and f"fits once {subject.uncounted_nodes}"
 
 
 def _fits(report: Explanation) -> bool:
@@ -269,15 +313,6 @@ def _fitting_subject(reports: Sequence[Explanation]) -> ScreenSubject:
     return with_kueue_subject(subject, next(decisions, None))
 
 
-def _total_shortfall(reports: Sequence[Explanation], answer: Answer) -> Iterator[str]:
-    """Count what a cluster lacks, if no single cause has the total."""
-    statuses = [status for report in reports if report.verdict == "no" for status in _statuses(report)]
-    workloads = {status.workload for status in statuses if status.lacking}
-    if len(workloads) > 2 and len(set(map(cause_key, answer.blocked))) > 1:
-        pods = plural(sum(status.lacking for status in statuses), "pod")
-        yield f"With the other causes, {len(workloads):,} workloads are short of {pods}."
-
-
 def _other_pods_text(reports: Sequence[Explanation], answer: Answer) -> Iterator[str]:
     """Mention the pods that are neither a cause nor a doubt."""
     blocked = {entry.workload for entry in answer.blocked}
@@ -323,21 +358,13 @@ def _lacking_pods(reports: Sequence[Explanation]) -> Counter[WorkloadProgress]:
     return lacking
 
 
-def _workload_tables(reports: Sequence[Explanation], *, with_causes: bool = False) -> list[Block]:
+def _workload_tables(reports: Sequence[Explanation]) -> list[Block]:
     lacking = _lacking_pods(reports)
     table = TableBuilder(list(lacking))
     table.add(Column("workload", CellKind.NAME), lambda status: short_name(status.workload))
     table.add(Column("kind"), lambda status: status.workload.kind)
     table.add(Column("ready"), lambda status: f"{status.ready}/{status.desired}" if status.desired else "")
     table.add(Column("short of", CellKind.NUMBER), lambda status: lacking[status])
-    if with_causes:
-        causes = group_pairs(
-            (status.workload, as_sentence(root_reason(entry)))
-            for report in reports
-            for status in _statuses(report)
-            for entry in report.blocked_workloads[:1]
-        )
-        table.add(Column("cause"), lambda status: " ".join(dict.fromkeys(causes.get(status.workload, ()))))
     return [Table(table.columns, table.rows, row_noun="workload")] if lacking else []
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -10,10 +10,17 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.build import with_diagnostic
-from kschedctl.reports.diagnostic.subject import ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.merged import merged_diagnosis
 from kschedctl.reports.explain.pod_states import pod_label
-from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.explain.workload_overview import (
+    FixFinder,
+    ListedWorkload,
+    has_unrelated_causes,
+    total_text,
+    with_overview,
+    workload_rows,
+)
 from kschedctl.reports.kueue.document import with_kueue_subject
 from kschedctl.reports.layout.document import Block, DocumentContext, ReportDocument
 from kschedctl.reports.layout.node_names import NamedNode
@@ -24,10 +31,11 @@ from kschedctl.reports.preempt.sentences import lasting_losses, walk_victims
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import join_names, schedulable_count_text, together_block
+from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
 def preemption_summary(
-    reports: Sequence[Preemption], context: DocumentContext, find_fixes: Callable[[], Sequence[FixReport]]
+    reports: Sequence[Preemption], context: DocumentContext, find_fixes: FixFinder
 ) -> ReportDocument:
     """Name the pods that preemption does not help, and list the others' victims. A member stands for its pod group."""
     first = reports[0]
@@ -50,9 +58,13 @@ def preemption_summary(
         subject = with_kueue_subject(subject, next(decisions, None))
         has_replicas = any(report.replicas for report in reports)
         blocks.append(together_block([report.pod for report in reports], first.cluster, has_replicas=has_replicas))
+    elif all(report.pod.exists and not report.pod.running_on for report in reports) and has_unrelated_causes(
+        subject, answer
+    ):
+        subject, answer = _as_overview(worst_first, subject, answer, find_fixes)
     else:
         subject = replace(subject, warnings=[*subject.warnings, f"{_total_text(reports)}."])
-        answer = replace(answer, fixes=find_fixes())
+        answer = replace(answer, fixes=find_fixes(()))
     summary = ReportDocument(
         header_line=header_line(first, context.now),
         changes=first.cluster.changes,
@@ -62,6 +74,29 @@ def preemption_summary(
     )
     subject = replace(subject, warnings=[*subject.warnings, *_losses(preempting)])
     return with_diagnostic(summary, subject, answer, context)
+
+
+def _as_overview(
+    reports: Sequence[Preemption], subject: ScreenSubject, answer: Answer, find_fixes: FixFinder
+) -> tuple[ScreenSubject, Answer]:
+    """Tabulate the pending pods that preemption does not help, and count the others."""
+    rows = workload_rows([member for report in reports for member in _listed_workloads(report)])
+    total = f"{total_text(rows, is_predicted=bool(reports[0].cluster.changes))}, and preemption helps none of them"
+    # `preempt` on a workload would evaluate one more replica, so `explain` gives the closer look.
+    subject, answer = with_overview(subject, answer, rows, total, find_fixes(rows[0].workloads))
+    others = [report for report in reports if report.verdict != "no"]
+    evidence = [f"Of the others, {_total_text(others)}."] if others else []
+    return replace(subject, evidence=evidence, warnings=(), uncounted_nodes=""), answer
+
+
+def _listed_workloads(report: Preemption) -> Iterator[ListedWorkload]:
+    """Equivalent pods share a report, which has the workload of only the first. Their names show if it has all."""
+    pod = report.pod
+    prefixes = {name.rpartition("-")[0] for name in (pod.name, *pod.equal_pods)}
+    remark = "its preemptionPolicy is Never" if report.message == REASON_POLICY_NEVER else ""
+    for entry in preempt_answer(report).blocked:
+        is_mixed = bool(pod.equal_pods) and (len(prefixes) > 1 or entry.workload.kind == "Pod")
+        yield ListedWorkload(replace(entry, pods=pod.count), remark=remark, label=pod_label(pod) if is_mixed else "")
 
 
 def _is_covered_by(first: Preemption, report: Preemption) -> bool:

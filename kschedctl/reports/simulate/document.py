@@ -18,7 +18,7 @@ from kschedctl.reports.layout.document import (
     MediaSpecificBlock,
     ReportDocument,
 )
-from kschedctl.reports.layout.output_media import FULL_MEDIA, OutputMedium
+from kschedctl.reports.layout.output_media import FULL_MEDIA, SHORT_ROW_LIMITS, OutputMedium
 from kschedctl.reports.layout.placeholders import node_placeholder
 from kschedctl.reports.layout.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
@@ -70,6 +70,12 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 
 def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
+    answer = simulation_answer(report)
+    subject = simulation_subject(report, answer)
+    if answer.blocked:
+        from kschedctl.reports.simulate.overview import as_overview  # only a failure needs it
+
+        subject, answer = as_overview(report, subject, answer)
     layout = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -77,19 +83,20 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         build_charts=lambda: build_charts(report),
         key_figures=[*simulate_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
-        screen_blocks=list(_screen_blocks(report)),
+        screen_blocks=list(_screen_blocks(report, is_overview=subject.overview is not None)),
     )
-    answer = simulation_answer(report)
-    diagnosed = with_diagnostic(layout, simulation_subject(report, answer), answer, context)
+    diagnosed = with_diagnostic(layout, subject, answer, context)
     return with_notes(diagnosed, main_notes(report), deletion_notes(report))
 
 
-def _screen_blocks(report: Simulation) -> Iterator[Block]:
+def _screen_blocks(report: Simulation, *, is_overview: bool) -> Iterator[Block]:
     """Yield where the pods go, and what an option has asked for. A yes has room for its side effects too."""
     is_failure = report.verdict == "no"
     # The causes name a few workloads themselves, and a blocker makes placements meaningless.
     adds_facts = report.placed or len(report.workloads) > _MAX_NAMED_WORKLOADS
-    if adds_facts and not (is_failure and report.fits):
+    if is_overview:
+        yield from _placement_tables(report)
+    elif adds_facts and not (is_failure and report.fits):
         yield _workloads_table(report.workloads, report.pending)
     if not is_failure:
         yield from preemption_blocks(report.evictions)
@@ -100,6 +107,13 @@ def _screen_blocks(report: Simulation) -> Iterator[Block]:
         yield from _queue_blocks(report.queue)
     if report.timeline is not None:
         yield from timeline_blocks(report.timeline, report.seconds)
+
+
+def _placement_tables(report: Simulation) -> Iterator[Table]:
+    """Tabulate the scheduled pods below an overview, unless that is about the pods that a loss leaves pending."""
+    if report.placed and (report.only_already_pending or not report.changes):
+        table = _workloads_table([workload for workload in report.workloads if workload.placed], ())
+        yield replace(table, limits=SHORT_ROW_LIMITS)
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:

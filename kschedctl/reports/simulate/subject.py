@@ -44,7 +44,7 @@ def simulation_subject(report: Simulation, answer: Answer) -> ScreenSubject:
     warnings = [
         *outage_warnings(outages, is_failure=report.verdict == "no"),
         *lost_pod_warnings(report),
-        *_preemption_warnings(report),
+        *unexplained_victims(report),
     ]
     is_blocked = bool(report.cluster.blockers)
     if report.only_already_pending and not (is_blocked or is_about_pending_pods(report)):
@@ -125,7 +125,7 @@ def _state(report: Simulation, entry: Blocked) -> str:
     if entry.workload not in down_workloads(report.outages):
         return blocked_state(report, entry)
     state = f"{short_name(entry.workload)} would be down"
-    condition = _condition(report.changes)
+    condition = condition_text(report.changes)
     return f"{condition}, {state}" if condition else state
 
 
@@ -148,7 +148,7 @@ def blocked_state(report: Simulation, entry: Blocked) -> str:
         return f"{pods_phrase(entry)} is {pending}"
     else:
         state = predicted_state(entry)
-    condition = _condition(report.changes) if entry.stage != "apply" else ""
+    condition = condition_text(report.changes) if entry.stage != "apply" else ""
     return f"{condition}, {state}" if condition else state
 
 
@@ -158,7 +158,7 @@ def pods_phrase(entry: Blocked) -> str:
     return f"{plural(entry.pods, 'pod')} of {name}" if entry.pods and entry.workload.kind != "Pod" else name
 
 
-def _condition(changes: Sequence[str]) -> str:
+def condition_text(changes: Sequence[str]) -> str:
     """Word the changes that take nodes away or add pods, as in `with n1 cordoned`. Empty if there are none."""
     kinds_and_targets = [change.removeprefix("--").partition(" ")[::2] for change in changes]
     kinds = {kind for kind, _ in kinds_and_targets if kind in _CONDITIONS}
@@ -182,7 +182,7 @@ def lost_pod_warnings(report: Simulation) -> Iterator[str]:
             yield f"{format_names(pods)} would be {fate}, because no controller recreates {pronoun}."
 
 
-def _preemption_warnings(report: Simulation) -> Iterator[str]:
+def unexplained_victims(report: Simulation) -> Iterator[str]:
     """Name the victims that neither the headline of a yes nor a cause does."""
     explained = {entry.workload for entry in report.blocked_workloads if entry.cause.type == "Preempted"}
     owners = [named_workload(victim.workload) for victim in report.evictions if victim.recreated]

@@ -22,7 +22,7 @@ from kschedctl.advice.question import (
     TrialQuestion,
 )
 from kschedctl.advice.search.loop import find_fixes
-from kschedctl.advice.search.proof import FixQuestion, pdb_fix, without_repeated_changes
+from kschedctl.advice.search.proof import FixQuestion, limited_by, pdb_fix, without_repeated_changes
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.sources.pdb_steps import pdb_trials
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
@@ -47,7 +47,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes
+from kschedctl.whatif.changes.changes import AddNode, Change, DrainNodes, FailDomain, RemoveNode
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.risks.disruption import Disruption
@@ -318,6 +318,23 @@ class Advice:
         if not fixes and len(outcome.options) == 1 and outcome.options[0] and trials.runs_left:
             self.beyond_edits = outcome.remaining
         return fixes
+
+    @best_effort
+    def for_loss_alone(self) -> list[Fix]:
+        """Test the new nodes of the best fix alone, if that also repairs pods that were pending before a node loss."""
+        first = self._first
+        has_loss = any(isinstance(change, RemoveNode | FailDomain | DrainNodes) for change in first.spec.changes)
+        displaced = {pod.workload for pod in first.unscheduled if not pod.was_pending}
+        if not has_loss or self._best is None or self._best.helps <= displaced:
+            return []
+        steps = tuple(step for step in self._best.steps if step.kind in NODE_KINDS)
+        if steps in ((), self._best.steps) or not (trial := self._trials.attempt([self._main_simulation], steps)):
+            return []
+        remaining = frozenset(trial.results[0].affected_workloads)
+        if displaced <= remaining:
+            return []
+        outcome = FixOutcome(is_blocked=True, remaining=remaining, depends_on_order=self._best.depends_on_order)
+        return [limited_by(replace(self._best, steps=steps), outcome)]
 
     @best_effort
     def _for_pdbs(self) -> list[Fix]:

@@ -1,0 +1,174 @@
+"""The overview of several blocked workloads that `explain`, `simulate` and `preempt` share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.diagnostic.causes import root_reason, stated_causes
+from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
+from kschedctl.reports.facts.records import clipped_message
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.grouping import rows_by_cells
+from kschedctl.reports.layout.diagnostic import CloserLook
+from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder, TonedCell
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.model import Blocked, ClusterSummary
+from kschedctl.reports.wording.follow_up import follow_up_command, object_words
+
+FixFinder = Callable[[Collection[NamedObject]], Sequence[FixReport]]
+"""Returns the fixes for some workloads, or for the whole question if it is given none."""
+
+_MAX_NAMES: Final = 3
+_MAX_DETAILED_ROWS: Final = 5
+_EXPLAINED_KINDS: Final = ("Pod", "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "CronJob")
+
+
+class ListedWorkload(Struct, frozen=True):
+    """What the table says about one workload.
+
+    Attributes:
+        entry: The workload with its cause and the number of its blocked pods.
+        total: The number of all its pods, if that is known.
+        effect: What a simulated loss does to it.
+        remark: A clause that follows the cause.
+        label: Replaces its name, if the pods may belong to several workloads.
+    """
+
+    entry: Blocked
+    total: int | None = None
+    effect: TonedCell | None = None
+    remark: str = ""
+    label: str = ""
+
+
+class WorkloadRow(Struct, frozen=True):
+    """Workloads for each of which the `effect` and the `cause` are true."""
+
+    effect: TonedCell | None
+    cause: str
+    members: Sequence[ListedWorkload]
+
+    @property
+    def workloads(self) -> list[NamedObject]:
+        """The distinct workloads."""
+        return list(dict.fromkeys(member.entry.workload for member in self.members))
+
+    @property
+    def pods(self) -> int:
+        """The number of blocked pods."""
+        return sum(member.entry.pods or 1 for member in self.members)
+
+
+def has_unrelated_causes(subject: ScreenSubject, answer: Answer) -> bool:
+    """Return whether workloads fail for different root causes, and no blocker of the whole cluster precedes those."""
+    if len({entry.workload for entry in answer.blocked}) < 2:
+        return False
+    first, *others = stated_causes(subject, answer)
+    return bool(first.entries) and any(cause.entries for cause in others)
+
+
+def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
+    """Group workloads, the row of most pods first. In a short table, a row keeps the figures that all its members share."""
+
+    def shared_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
+        entry = member.entry
+        return member.effect, root_reason(entry) if entry.root else entry.cause.shared_reason or root_reason(entry)
+
+    reasons = group_pairs((shared_cells(member), root_reason(member.entry)) for member in members)
+    causes = {cells: cells[1] if len(set(texts)) > 1 else texts[0] for cells, texts in reasons.items()}
+
+    def shown_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
+        cause = shared_cells(member)[1] if len(causes) > _MAX_DETAILED_ROWS else causes[shared_cells(member)]
+        return member.effect, "; ".join(filter(None, [clipped_message(cause), member.remark]))
+
+    rows = [WorkloadRow(*cells, same) for cells, same in rows_by_cells(members, shown_cells).items()]
+    # A workload that waits for another follows that one.
+    return sorted(rows, key=lambda row: (row.members[0].entry.root is not None, -row.pods))
+
+
+def total_text(rows: Sequence[WorkloadRow], *, is_predicted: bool = False) -> str:
+    """Count what the rows list, as in `5 pods of 3 workloads are pending`."""
+    pod_count = sum(row.pods for row in rows)
+    workload_count = len({workload for row in rows for workload in row.workloads})
+    text = plural(pod_count, "pod")
+    if workload_count != pod_count and not any(member.label for row in rows for member in row.members):
+        text += f" of {plural(workload_count, 'workload')}"
+    verb = "would be" if is_predicted else "is" if pod_count == 1 else "are"
+    return f"{text} {verb} {_state(rows)}"
+
+
+def _state(rows: Iterable[WorkloadRow]) -> str:
+    return "pending" if all(member.entry.stage == "schedule" for row in rows for member in row.members) else "stuck"
+
+
+def overview_form(rows: Sequence[WorkloadRow], cluster: ClusterSummary) -> OverviewForm:
+    """Return the table, with the step for its first row and the command that shows another."""
+    return OverviewForm(
+        table=_table(rows),
+        listed={workload for row in rows for workload in row.workloads},
+        step_for=rows[0].members[0].entry,
+        closer_look=_closer_look(rows[1:], cluster),
+    )
+
+
+def _table(rows: Sequence[WorkloadRow]) -> Table:
+    table = TableBuilder(rows)
+    if has_effects := rows[0].effect is not None:
+        table.add(Column("effect", CellKind.NAME), lambda row: row.effect or "")
+    table.add(Column("workloads"), lambda row: _names(row, 1 if has_effects else _MAX_NAMES))
+    if has_effects:
+        table.add(Column("pods", CellKind.NUMBER), lambda row: row.pods)
+    else:
+        table.add(Column(_state(rows), CellKind.NUMBER), _count_cell)
+    table.add(Column("cause"), lambda row: row.cause)
+    return Table(table.columns, table.rows, row_noun="cause")
+
+
+def _names(row: WorkloadRow, max_names: int) -> str:
+    names = list(
+        {member.entry.workload: member.label or short_name(member.entry.workload) for member in row.members}.values()
+    )
+    return ", ".join(names) if len(names) <= max_names else f"{names[0]} +{len(names) - 1:,}"
+
+
+def _count_cell(row: WorkloadRow) -> TonedCell:
+    """Give the count a milder color if each workload still has other pods."""
+    totals = {member.entry.workload: member.total or 0 for member in row.members}
+    if not all(totals.values()):
+        return TonedCell(f"{row.pods:,}", Tone.NO)
+    is_partial = all((member.entry.pods or 1) < totals[member.entry.workload] for member in row.members)
+    return TonedCell(f"{row.pods:,} of {sum(totals.values()):,}", Tone.MIXED if is_partial else Tone.NO)
+
+
+def _closer_look(rows: Sequence[WorkloadRow], cluster: ClusterSummary) -> CloserLook | None:
+    for workload in (workload for row in rows for workload in row.workloads):
+        if workload.kind in _EXPLAINED_KINDS:
+            words = object_words(workload.kind, workload.namespace or "default", workload.name, cluster)
+            return CloserLook(follow_up_command(["explain", *words], cluster))
+    return None
+
+
+def fixes_for_row(row: WorkloadRow, fixes: Sequence[FixReport]) -> list[FixReport]:
+    """Put first the fixes that are about a row's workloads alone, unless one change is enough for all rows."""
+    workloads = set(row.workloads)
+
+    def is_preferred(fix: FixReport) -> bool:
+        return (fix.is_complete and not fix.steps[1:]) or (fix.proof != "one-pod" and set(fix.helps) == workloads)
+
+    return sorted(fixes, key=lambda fix: not is_preferred(fix))
+
+
+def with_overview(
+    subject: ScreenSubject, answer: Answer, rows: Sequence[WorkloadRow], total: str, fixes: Sequence[FixReport]
+) -> tuple[ScreenSubject, Answer]:
+    """Replace the first workload's headline and evidence with the `total` and the table."""
+    assert answer.cluster is not None
+    subject = replace(subject, result=total, evidence=(), overview=overview_form(rows, answer.cluster))
+    return subject, replace(answer, fixes=fixes_for_row(rows[0], fixes))

@@ -1,0 +1,166 @@
+"""Lead with a total and a table if a simulation loses nodes, or finds several unrelated pending workloads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.diagnostic.causes import stated_causes
+from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
+from kschedctl.reports.explain.workload_overview import (
+    ListedWorkload,
+    WorkloadRow,
+    has_unrelated_causes,
+    overview_form,
+    total_text,
+    with_overview,
+    workload_rows,
+)
+from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.layout.table import TonedCell
+from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.model import Blocked
+from kschedctl.reports.scale_up.document import with_new_nodes_subject
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
+from kschedctl.reports.simulate.subject import (
+    already_pending_workloads,
+    condition_text,
+    lost_pod_warnings,
+    unexplained_victims,
+    with_workload_fixes,
+)
+from kschedctl.reports.wording.follow_up import follow_up_command
+
+_LOSSES: Final = ("remove-node", "fail-domain", "drain")
+_REPLICATED_KINDS: Final = ("Deployment", "StatefulSet", "ReplicaSet")
+_DOWN: Final = TonedCell("down", Tone.NO)
+_DEGRADED: Final = TonedCell("degraded", Tone.MIXED)
+_LACKS_PODS: Final = TonedCell("lacks pods", Tone.MIXED)
+_NO_EFFECT: Final = TonedCell("none", Tone.PLAIN)
+
+
+def as_overview(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:
+    """Return the subject and the answer of a failure, unchanged if a release or a single problem should lead."""
+    if _has_manifests(report):
+        return subject, answer
+    if not report.changes and has_unrelated_causes(subject, answer):
+        return _of_pending_workloads(report, subject, answer)
+    if _is_about_loss(report, subject, answer):
+        return _of_loss(report, subject, answer)
+    return subject, answer
+
+
+def _has_manifests(report: Simulation) -> bool:
+    flags = {flag for flag, *_ in report.cluster.arguments or ()}
+    is_refused = any(entry.stage == "apply" for entry in report.blocked_workloads)
+    return bool(flags & {"-f", "-k"}) or is_refused or any(workload.source for workload in report.workloads)
+
+
+def _all_fixes(report: Simulation) -> list[FixReport]:
+    return [*report.fixes_for_question, *with_workload_fixes((), report)]
+
+
+def _of_pending_workloads(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:
+    entries = sorted(answer.blocked, key=lambda entry: (entry.stage != "schedule", short_name(entry.workload)))
+    rows = workload_rows(list(map(ListedWorkload, entries)))
+    total = total_text(rows)
+    if report.placed:
+        total += f", and {plural(report.placed, 'other pod')} can be scheduled"
+    overview, answer = with_overview(subject, answer, rows, total, _all_fixes(report))
+    return replace(overview, evidence=subject.evidence), answer
+
+
+def _is_about_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> bool:
+    """A refused eviction or a blocker of the whole cluster comes before the pods that the loss leaves pending."""
+    if not any(change.removeprefix("--").partition(" ")[0] in _LOSSES for change in report.changes):
+        return False
+    if not all(entry.pods and entry.stage != "evict" for entry in answer.blocked):
+        return False
+    earlier = already_pending_workloads(report)
+    if all(entry.workload in earlier for entry in answer.blocked):
+        return bool(answer.blocked) and not (report.cluster.blockers or report.not_judged)
+    return bool(answer.blocked[1:] and stated_causes(subject, answer)[0].entries)
+
+
+def _of_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:
+    earlier = already_pending_workloads(report).difference(down_workloads(report.outages))
+    affected = [entry for entry in answer.blocked if entry.workload not in earlier]
+    rows = workload_rows([ListedWorkload(entry, effect=_effect(entry, report)) for entry in affected])
+    rows.sort(key=lambda row: row.effect != _DOWN)
+    unaffected = [ListedWorkload(entry) for entry in answer.blocked if entry.workload in earlier]
+    earlier_row = WorkloadRow(_NO_EFFECT, "already pending, see kschedctl explain", unaffected)
+    # Only `-o wide` has the details: `explain` would evaluate each displaced pod without the others.
+    form = replace(overview_form([*rows, earlier_row] if unaffected else rows, report.cluster), closer_look=None)
+    unlisted = [outage for outage in report.outages if outage.workload not in form.listed]
+    warnings = [
+        *outage_warnings(unlisted, is_failure=bool(rows)),
+        *lost_pod_warnings(report),
+        *unexplained_victims(report),
+    ]
+    subject = with_new_nodes_subject(replace(subject, evidence=(), warnings=warnings, overview=form), report.cluster)
+    condition = condition_text(report.changes)
+    if not rows:
+        verb = "was" if earlier_row.pods == 1 else "were"
+        total = f"{condition}, no further pod would be pending, but {earlier_row.pods:,} already {verb}"
+        form = replace(form, step_for=None)
+        return replace(subject, result=total, steps=[_ignore_pending_step(report)], overview=form), answer
+    total = f"{condition}, {_loss_text(rows)}"
+    if subject.uncounted_nodes:
+        total += f" until {subject.uncounted_nodes}"
+    evidence = [*subject.evidence, *_loss_sentences(report, rows)]
+    subject = replace(subject, result=total, evidence=evidence, uncounted_nodes="")
+    return subject, replace(answer, fixes=_fixes_for_loss(report, rows[0], earlier))
+
+
+def _effect(entry: Blocked, report: Simulation) -> TonedCell:
+    """Say `degraded` only if an outage would have been listed. Those of Jobs are not, nor any before 0.9."""
+    if entry.workload in down_workloads(report.outages):
+        return _DOWN
+    has_outages = any(stored.cause.reason for stored in report.blocked_workloads)
+    return _DEGRADED if has_outages and entry.workload.kind in _REPLICATED_KINDS else _LACKS_PODS
+
+
+def _loss_text(rows: Sequence[WorkloadRow]) -> str:
+    count = sum(len(row.workloads) for row in rows)
+    down_count = sum(len(row.workloads) for row in rows if row.effect == _DOWN)
+    text = f"{plural(count, 'workload')} would lack {plural(sum(row.pods for row in rows), 'pod')}"
+    if down_count == count:
+        return f"{text} and be down"
+    return f"{text}, and {down_count:,} of those workloads would be down" if down_count else text
+
+
+def _loss_sentences(report: Simulation, rows: Sequence[WorkloadRow]) -> Iterator[str]:
+    if report.placed:
+        yield f"{plural(report.placed, 'other pod')} would be scheduled."
+        if sum(member.entry.lacks_resources for row in rows for member in row.members) > 1:
+            yield "Timing can change which pods get the free capacity."
+
+
+def _ignore_pending_step(report: Simulation) -> NextStep:
+    instruction = "Add --ignore-pending to leave out the pods that were already pending"
+    if report.cluster.arguments is None:
+        return NextStep.untested(instruction)
+    return NextStep.untested(instruction, follow_up_command(["simulate", "--ignore-pending"], report.cluster))
+
+
+def _fixes_for_loss(report: Simulation, first_row: WorkloadRow, earlier: set[NamedObject]) -> list[FixReport]:
+    """Prefer a fix for the whole first row that edits no workload whose pods were already pending."""
+
+    def rank(fix: FixReport) -> tuple[bool, bool]:
+        serves_row = fix.is_complete or (fix.proof != "one-pod" and set(fix.helps).issuperset(first_row.workloads))
+        return not serves_row, any(change.object in earlier for change in fix.changes)
+
+    def for_loss(fix: FixReport) -> FixReport:
+        """The headline does not count the earlier workloads, so the step need not say that they stay pending."""
+        remaining = [name for name in fix.remaining if named_workload(name) not in earlier]
+        ends_loss = bool(fix.remaining) and not remaining
+        return replace(fix, remaining=remaining, removes_cause=fix.removes_cause or ends_loss)
+
+    return list(map(for_loss, sorted(_all_fixes(report), key=rank)))
