@@ -244,8 +244,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             return ""
         if self.main.too_large:
             return self.summary()
-        place = self.origins.scope or "on the usable nodes"
-        return f"not enough free {self.main.cause.key} {place}"
+        nodes = f"nodes {self.origins.scope}" if self.origins.scope else "its nodes"
+        return f"{nodes} lack {self.main.cause.key}"
 
     def _is_limited_by(self, code: CauseCode) -> bool:
         return any(limit.cause.code == code for limit in self.narrowing.limits)

@@ -23,7 +23,7 @@ def fixes_for_workloads(
 ) -> list[FixReport]:
     """Return the fixes for some of the workloads of a list. None claims to make the whole list pass."""
     own = [request for request in requests if not _workloads_of(request).isdisjoint(workloads)]
-    if len(own) == 1 and not (own[0].equivalent_pods and len(own[0].statuses) != 1):
+    if len(own) == 1 and len(_workloads_of(own[0])) == 1:
         report = explain_request(replace(own[0], listed_in=None), with_node_capacities=False)
         fixes = list(explain_answer(report).fixes)
     else:
@@ -36,4 +36,6 @@ def fixes_for_workloads(
 
 
 def _workloads_of(request: PodEvaluationRequest) -> set[NamedObject]:
-    return {named(request.owner), *(status.workload for status in request.statuses)}
+    if request.statuses:
+        return {status.workload for status in request.statuses}
+    return {named(replace(request, pod=pod).owner) for pod in (request.pod, *request.equivalent_pods)}

@@ -75,7 +75,7 @@ def has_unrelated_causes(subject: ScreenSubject, answer: Answer) -> bool:
 
 
 def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
-    """Group workloads, the row of most pods first. In a short table, a row keeps the figures that all its members share."""
+    """Group workloads, the row of most pods first. A short table keeps the figures that a whole row shares."""
 
     def shared_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
         entry = member.entry

@@ -25,7 +25,6 @@ from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.diagnostic import NextStep
 from kschedctl.reports.layout.table import TonedCell
 from kschedctl.reports.layout.tone import Tone
-from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
@@ -92,7 +91,10 @@ def _is_about_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -
 def _of_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> tuple[ScreenSubject, Answer]:
     earlier = already_pending_workloads(report).difference(down_workloads(report.outages))
     affected = [entry for entry in answer.blocked if entry.workload not in earlier]
-    rows = workload_rows([ListedWorkload(entry, effect=_effect(entry, report)) for entry in affected])
+    effects = _effects(report)
+    rows = workload_rows(
+        [ListedWorkload(entry, effect=effects.get(entry.workload, _LACKS_PODS)) for entry in affected]
+    )
     rows.sort(key=lambda row: row.effect != _DOWN)
     unaffected = [ListedWorkload(entry) for entry in answer.blocked if entry.workload in earlier]
     earlier_row = WorkloadRow(_NO_EFFECT, "already pending, see kschedctl explain", unaffected)
@@ -119,12 +121,12 @@ def _of_loss(report: Simulation, subject: ScreenSubject, answer: Answer) -> tupl
     return subject, replace(answer, fixes=_fixes_for_loss(report, rows[0], earlier))
 
 
-def _effect(entry: Blocked, report: Simulation) -> TonedCell:
+def _effects(report: Simulation) -> dict[NamedObject, TonedCell]:
     """Say `degraded` only if an outage would have been listed. Those of Jobs are not, nor any before 0.9."""
-    if entry.workload in down_workloads(report.outages):
-        return _DOWN
-    has_outages = any(stored.cause.reason for stored in report.blocked_workloads)
-    return _DEGRADED if has_outages and entry.workload.kind in _REPLICATED_KINDS else _LACKS_PODS
+    lists_outages = any(entry.cause.reason for entry in report.blocked_workloads)
+    losers = (named_workload(pod.workload) for pod in report.pods if pod.origin in ("displaced", "preempted"))
+    effects = {workload: _DEGRADED for workload in losers if lists_outages and workload.kind in _REPLICATED_KINDS}
+    return effects | dict.fromkeys(down_workloads(report.outages), _DOWN)
 
 
 def _loss_text(rows: Sequence[WorkloadRow]) -> str:
