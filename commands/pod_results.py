@@ -19,6 +19,7 @@ from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.document import ReportDocument
 from kschedctl.reports.model import NamedObject, Report
 from kschedctl.reports.report_list import ReportList
+from kschedctl.reports.wording.header import header_line
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
@@ -85,6 +86,12 @@ def print_pod_results(
     if selection.is_empty:
         scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
         document = no_pending_pods_document(selection.caveats, document_context(display), scope, selection.hint)
+        if selection.header is not None:
+            document = replace(
+                document,
+                header_line=header_line(selection.header, display.now),
+                changes=selection.header.cluster.changes,
+            )
         chunks = write_report(report_list, display, [document])
     elif report.output is Format.TABLE and not report.quiet and not has_details:
         reports = [

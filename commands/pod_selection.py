@@ -28,6 +28,7 @@ from kschedctl.operations.shared.inputs.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.fixes import FixReport
@@ -74,6 +75,8 @@ class SelectedPods(Struct, frozen=True):
     """The reports on the named pods that no longer run, and on workloads that need none."""
     eviction_note: Caveat | None = None
     """If no pod was named: the recent evictions."""
+    header: ReportHeader | None = None
+    """If nothing is pending: the scheduler and the cluster, since no report names them."""
 
     @property
     def is_empty(self) -> bool:
@@ -208,7 +211,9 @@ def select_after_changes(
     from kschedctl.whatif.down_nodes import down_nodes_text  # only an empty list needs it
 
     hint = f"{down_nodes_text(cluster.records, namespace)} {_other_namespaces_hint(cluster, namespace)}".strip()
-    return replace(selection, hint=hint, caveats=[*caveats_if_none(cluster, namespace), *selection.caveats])
+    caveats = [*caveats_if_none(cluster, namespace), *selection.caveats]
+    header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+    return replace(selection, hint=hint, caveats=caveats, header=header)
 
 
 def _sort_out(

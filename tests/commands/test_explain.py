@@ -508,7 +508,11 @@ def test_missing_pvc_is_reported_with_hint(run):
 @pytest.mark.parametrize(
     ("output", "text"),
     [
-        ("table", "✓ No pending pods in the cluster\n"),
+        (
+            "table",
+            "✓ No pending pods in the cluster\n\n"
+            "  kube-scheduler 1.37, tests/fixtures/affinity-directions/cluster.yaml. More: -o\n  wide\n",
+        ),
         ("json", json.dumps(EMPTY_LIST, indent=2) + "\n"),
         ("yaml", yaml.safe_dump(EMPTY_LIST, sort_keys=False)),
         ("name", ""),

@@ -187,7 +187,8 @@ def test_each_pending_pod_is_evaluated_independently(run, written):
 
 def test_exits_0_when_no_pods_are_pending(run, written):
     result = run("preempt", "-c", written("cluster.yaml", node("n1", "2"), pod("web", "1", nodeName="n1")))
-    assert (result.code, result.out, result.err) == (0, "✓ No pending pods in the cluster\n", "")
+    assert (result.code, result.err) == (0, "")
+    assert result.out.startswith("✓ No pending pods in the cluster\n\n  kube-scheduler")
 
 
 @pytest.mark.slow
@@ -287,7 +288,6 @@ def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     every = json.loads(run("preempt", *asked, "-o", "json").out)
     assert len(every["candidates"]) == 150
     assert [c["code"] for c in every["cluster"]["caveats"]] == [
-        "field-assumed",
         "set-by-admission",
         "kind-absent",
         "all-candidates-compared",
@@ -299,7 +299,7 @@ def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     assert [len(report["candidates"]) for report in some] == [100, 100, 100]
     assert some[0] == some[1]
     assert some[0]["candidates"] != some[2]["candidates"]
-    assert [c["code"] for c in some[0]["cluster"]["caveats"]] == ["field-assumed", "set-by-admission", "kind-absent"]
+    assert [c["code"] for c in some[0]["cluster"]["caveats"]] == ["set-by-admission", "kind-absent"]
 
 
 def test_report_lists_cluster_changes_applied_first(run):

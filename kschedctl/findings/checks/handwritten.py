@@ -51,13 +51,14 @@ NODE_FIELD_MISSING = register(
     "Add that label to each node in the cluster input, with the node's name as its value",
 )
 _MAX_NAMES: Final = 3
+_KUBELET_LABELS: Final = (HOSTNAME, OS, ARCH)
 
 
 @runs_on(ClusterInput)
 def supplied_fields(cluster: ClusterInput) -> Iterator[Finding]:
     """Report the fields that were filled in and may matter to any question."""
     fields = (field for field in cluster.omissions.supplied_fields if field.owner.kind != "PodDisruptionBudget")
-    yield from _assumed_fields(field for field in fields if field.path[-1] not in (OS, ARCH))
+    yield from _assumed_fields(field for field in fields if field.path[-1] not in _KUBELET_LABELS)
 
 
 @runs_on(ClusterInput)
@@ -85,9 +86,9 @@ runs_on(ClusterInput)(workloads_without_pods)
 
 @runs_on(CreatedPods)
 def supplied_for_pods(created: CreatedPods) -> Iterator[Finding]:
-    """Report what was filled in and matters only to some pods: platform labels, and PDB statuses for preemption."""
+    """Report what was filled in and matters only to some pods: node labels, and PDB statuses for preemption."""
     fields = created.cluster.omissions.supplied_fields
-    used_labels = _used_node_labels(created, (OS, ARCH)) if fields else ()
+    used_labels = _used_node_labels(created, _KUBELET_LABELS) if fields else ()
     yield from _assumed_fields(field for field in fields if field.path[-1] in used_labels)
     pdb_fields = [field for field in fields if field.owner.kind == "PodDisruptionBudget" and created.effects.preempts]
     for value, keys in group_pairs((field.value, field.owner) for field in pdb_fields).items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -43,11 +43,8 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
         node_grid = capacity_grid("Nodes by filter result", list(_node_groups(report)), "main reason", report.rooms)
         charts.append(replace(node_grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)]))
     if report.scored:
-        top_scored_nodes = ranked_nodes(report)[:_MAX_SCORED_NODES]
-        plugins = list(top_scored_nodes[0].scores)
-        bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in top_scored_nodes]
-        charts.append(StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars))
-    if (comparison := report.comparison) is not None and comparison.gaps:
+        charts += _score_charts(ranked_nodes(report)[:_MAX_SCORED_NODES], registry)
+    if (comparison := report.comparison) is not None and comparison.gaps[1:]:  # the evidence states the first
         gap_bars = [
             Bar(registry.score_title(gap.plugin), gap.points, gap.why, Tone.YES if gap.points > 0 else Tone.NO)
             for gap in comparison.gaps
@@ -55,6 +52,15 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
         charts.append(BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", gap_bars))
     panels = [] if group is None else group_panels(group)
     return [*charts, *_spread_domain_charts(report), *panels]
+
+
+def _score_charts(nodes: Sequence[NodeReport], registry: Registry) -> Iterator[StackedBars]:
+    """Chart the plugins that decide. One that gives every node the same score would only dwarf them."""
+    plugins = [plugin for plugin in nodes[0].scores if len({node.scores[plugin].weighted for node in nodes}) > 1]
+    if plugins:
+        bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in nodes]
+        titles = [registry.score_title(plugin) for plugin in plugins]
+        yield StackedBars("Score by plugin, without those that score these nodes equally", titles, bars)
 
 
 def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:

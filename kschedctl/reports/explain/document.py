@@ -180,7 +180,9 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
 
 def _detail_blocks(report: Explanation) -> Iterator[Block]:
     if any(not node.feasible for node in report.nodes):
-        yield MediaSpecificBlock(FULL_MEDIA, partial(_failures_table, report))
+        # A page has these reasons in its grid of nodes, which is enough if the pod fits.
+        media = FULL_MEDIA - {OutputMedium.HTML} if report.scheduled else FULL_MEDIA
+        yield MediaSpecificBlock(media, partial(_failures_table, report))
     for background in report.background:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_background_section, background))
     yield from histogram_blocks(report.rooms)

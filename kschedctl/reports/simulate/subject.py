@@ -58,7 +58,7 @@ def simulation_subject(report: Simulation, answer: Answer) -> ScreenSubject:
         state=partial(_state, report),
         evidence=[f"The rollout of {text}." for _, text in rollouts if report.verdict != "no"],
         warnings=warnings,
-        is_qualified=bool(report.lost),
+        is_qualified=any(lost_pod_warnings(report)),
     )
     return with_new_nodes_subject(subject, report.cluster)
 

@@ -76,6 +76,12 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
         balance_change: Ints = balance_scores[0] - balance_scores[1] + 50
         return 50 + ((balance_change + (balance_change < 0)) >> 1)  # halved toward zero
 
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
+        """State the rule, which differs between versions."""
+        if self.context.facts.balance_is_relative:
+            return "prefers nodes whose resource use the pod evens out"
+        return "prefers nodes whose resources end up evenly used"
+
 
 def _balanced_resource_scores(state: Sequence[ScoredResource], rows: Rows, with_pod_variants: Sequence[bool]) -> Ints:
     """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (worlds, R).

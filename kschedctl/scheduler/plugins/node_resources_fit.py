@@ -255,6 +255,8 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         assert state is not None
         strategy = self._scoring_strategy.type
         gap = utilization_score_gap(state, row, other, cluster)
+        if gap and not all(name in pod.pod_class.requests for name in ("cpu", "memory")):
+            gap += "; a missing request counts as 100m cpu or 200Mi memory"
         return gap and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {gap}"
 
     def details(self, state: tuple[_ResourceRequest, ...], rows: Rows, row: int) -> tuple[Detail, ...]:

@@ -320,7 +320,8 @@ NO_LIMIT = {"allocatable": {"pods": None}, "capacity": {"pods": None}}
 NO_HOSTNAME = {"labels": {m.HOSTNAME: None}}
 CASES["field-assumed"] = {
     "pod limit": (NOTE, simulate([WEB], nodes=[patched(m.node(name), status=NO_LIMIT) for name in "abcd"])),
-    "hostname": (NOTE, simulate([WEB], nodes=[patched(A1, metadata=NO_HOSTNAME)])),
+    "hostname": (NOTE, simulate([web(nodeSelector={m.HOSTNAME: "a1"})], nodes=[patched(A1, metadata=NO_HOSTNAME)])),
+    "hostname unused": (NOTHING, simulate([WEB], nodes=[patched(A1, metadata=NO_HOSTNAME)])),
     "OS label in use": (NOTE, simulate([web(nodeSelector={OS: "linux"})])),
     "OS label and PDB status unused": (NOTHING, simulate([WEB], [m.pdb("web", minAvailable=1)])),
 }
