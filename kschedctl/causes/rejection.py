@@ -42,6 +42,7 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -239,13 +240,16 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         return summary
 
     def shared_text(self) -> str:
-        """Name the resource and the nodes of a shortage, without the amounts."""
+        """Word a shortage without the pod's own request."""
         if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not self._states_amounts:
             return ""
         if self.main.too_large:
             return self.summary()
         nodes = f"nodes {self.origins.scope}" if self.origins.scope else "its nodes"
-        return f"{nodes} lack {self.main.cause.key}"
+        resource = self.main.cause.key
+        free = self.main.closest_free or 0
+        amount = f" (at most {format_resource_amount(resource, free)} free)" if free > 0 else ""
+        return f"{nodes} lack {resource}{amount}"
 
     def _is_limited_by(self, code: CauseCode) -> bool:
         return any(limit.cause.code == code for limit in self.narrowing.limits)

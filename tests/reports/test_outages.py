@@ -56,7 +56,7 @@ def test_complete_outage_leads_and_blames_the_volume(mode):
     text = cli.ask(command, cluster).text
 
     assert outages(report) == {"orders": False}
-    assert "If zone a fails, shop/orders would be down: the volume of PVC data-orders-0 is in zone a" in text
+    assert "CAUSE down shop/orders 1 the volume of PVC data-orders-0 is in zone a" in text
     assert "delete the Node" not in text
 
 
@@ -96,7 +96,9 @@ def test_since_says_how_much_a_new_workload_takes():
 def test_step_for_another_cause_says_so():
     lost = app("api", "", pod={"nodeSelector": {m.ZONE: "aa"}})
 
-    text = cli.ask("explain -n shop", [m.node("a1"), *app("web", "a1", "", "", cpu=3000), *lost]).text
+    text = cli.ask(
+        "explain -n shop --save-fix fix.yaml", [m.node("a1"), *app("web", "a1", "", "", cpu=3000), *lost]
+    ).text
 
     (step_for_other_cause,) = text.split("For a separate problem")[1:]
     assert "in shop/api" in step_for_other_cause

@@ -257,6 +257,10 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         is_own = self.pod is None or any(container.name == name for container in self.pod.spec.all_containers)
         return name if injector_of(name) and not is_own else ""
 
+    def shared_text(self) -> str:
+        """See `BlockCause.shared_text`."""
+        return "" if self.reason.unset_fields else f"its new pods exceed {self._quota_title}"
+
     def key(self) -> str:
         """Return a key that groups workloads by quota, but separates missing fields from exceeded limits."""
         return f"{super().key()} {bool(self.reason.unset_fields)}"

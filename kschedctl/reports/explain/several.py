@@ -187,6 +187,10 @@ def overview_documents(
         return []
     failures = [report for report in reports if report.verdict == "no"]
     if overview := stuck_overview(reports, context, find_fixes, is_index=is_page):
+        assert overview.diagnostic is not None
+        # The reports that follow have the details of each row.
+        diagnostic = replace(overview.diagnostic, other_causes=overview.diagnostic.unlisted_causes, details=())
+        overview = replace(overview, diagnostic=diagnostic)
         return [overview if is_page else replace(overview, header_line="", changes=(), is_summary=True)]
     fixes = find_fixes(()) if len(failures) > 1 else ()
     document = summary_document(reports, context, fixes)

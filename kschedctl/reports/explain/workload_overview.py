@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import as_clause, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.diagnostic.causes import root_reason, stated_causes
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
@@ -21,6 +21,7 @@ from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 FixFinder = Callable[[Collection[NamedObject]], Sequence[FixReport]]
 """Returns the fixes for some workloads, or for the whole question if it is given none."""
@@ -79,9 +80,9 @@ def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
 
     def shared_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
         entry = member.entry
-        return member.effect, root_reason(entry) if entry.root else entry.cause.shared_reason or root_reason(entry)
+        return member.effect, ("" if entry.root else entry.cause.shared_reason) or _own_reason(entry)
 
-    reasons = group_pairs((shared_cells(member), root_reason(member.entry)) for member in members)
+    reasons = group_pairs((shared_cells(member), _own_reason(member.entry)) for member in members)
     causes = {cells: cells[1] if len(set(texts)) > 1 else texts[0] for cells, texts in reasons.items()}
 
     def shown_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
@@ -91,6 +92,13 @@ def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
     rows = [WorkloadRow(*cells, same) for cells, same in rows_by_cells(members, shown_cells).items()]
     # A workload that waits for another follows that one.
     return sorted(rows, key=lambda row: (row.members[0].entry.root is not None, -row.pods))
+
+
+def _own_reason(entry: Blocked) -> str:
+    """A shortage that is blamed on something else, such as a lost node, has its amounts in the first evidence."""
+    cause = entry.cause
+    is_indirect = cause.code == CauseCode.INSUFFICIENT_RESOURCE and not (cause.shared_reason or entry.root)
+    return "; ".join([root_reason(entry), *map(as_clause, cause.evidence[:1] if is_indirect else ())])
 
 
 def total_text(rows: Sequence[WorkloadRow], *, is_predicted: bool = False) -> str:
