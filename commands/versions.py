@@ -23,7 +23,7 @@ def print_version_comparison(
     write_report = writer_for(WRITERS, report.output)
     display = display_options(report)
     if report.output is Format.TABLE and not report.quiet:
-        emit_chunks(one_screen(write_report, version_reports, display, find_fixes=list), report)
+        emit_chunks(one_screen(write_report, version_reports, display, find_fixes=lambda _: []), report)
     else:
         emit_chunks(write_report(version_reports, display), report)
     return ReportedAnswers(version_reports).exit_code(report)

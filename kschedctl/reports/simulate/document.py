@@ -81,7 +81,8 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         nodes=report.rooms,
         changes=report.changes,
         build_charts=lambda: build_charts(report),
-        key_figures=[*simulate_key_figures(report), *scale_up_figures(report.cluster)],
+        # These figures count pods in another way than the total of an overview.
+        key_figures=[] if subject.overview else [*simulate_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
         screen_blocks=list(_screen_blocks(report, is_overview=subject.overview is not None)),
     )
