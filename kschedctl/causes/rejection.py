@@ -33,7 +33,7 @@ from kschedctl.causes.filter_wording import (
 )
 from kschedctl.causes.headline import choose_headline
 from kschedctl.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
-from kschedctl.causes.naming import USABLE, NamedNodes, alternatives, kubectl_command
+from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
@@ -245,8 +245,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             return ""
         if self.main.too_large:
             return self.summary()
-        # Another rule may keep the pod off the emptiest nodes of its pool, so the amount is about "its" nodes.
-        nodes = "its nodes" if self.origins.scope in ("", USABLE) else f"its nodes {self.origins.scope}"
+        nodes = f"nodes {self.nodes.scope}" if self.nodes.scope else "its nodes"
         resource = self.main.cause.key
         free = self.main.closest_free or 0
         amount = f" (at most {format_resource_amount(resource, free)} free)" if free > 0 else ""
