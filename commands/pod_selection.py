@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -28,10 +28,11 @@ from kschedctl.operations.shared.inputs.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
+from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.fixes import FixReport
-from kschedctl.reports.model import Caveat, Report
+from kschedctl.reports.model import Caveat, NamedObject, Report
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
@@ -74,6 +75,8 @@ class SelectedPods(Struct, frozen=True):
     """The reports on the named pods that no longer run, and on workloads that need none."""
     eviction_note: Caveat | None = None
     """If no pod was named: the recent evictions."""
+    header: ReportHeader | None = None
+    """If nothing is pending: the scheduler and the cluster, since no report names them."""
 
     @property
     def is_empty(self) -> bool:
@@ -90,6 +93,14 @@ class SelectedPods(Struct, frozen=True):
         from kschedctl.operations.explain.shortfalls import fixes_for_selection
 
         return fixes_for_selection(self.requests, self.stuck) if self.requests or self.stuck else []
+
+    def fixes_for(self, workloads: Collection[NamedObject]) -> list[FixReport]:
+        """Search for the fixes of some of the listed workloads."""
+        from kschedctl.operations.explain.row_fixes import fixes_for_workloads
+
+        if not self.pending:
+            return self.shared_fixes()
+        return fixes_for_workloads(workloads, self.requests, self.stuck)
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
@@ -200,7 +211,9 @@ def select_after_changes(
     from kschedctl.whatif.down_nodes import down_nodes_text  # only an empty list needs it
 
     hint = f"{down_nodes_text(cluster.records, namespace)} {_other_namespaces_hint(cluster, namespace)}".strip()
-    return replace(selection, hint=hint, caveats=[*caveats_if_none(cluster, namespace), *selection.caveats])
+    caveats = [*caveats_if_none(cluster, namespace), *selection.caveats]
+    header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+    return replace(selection, hint=hint, caveats=caveats, header=header)
 
 
 def _sort_out(

@@ -42,6 +42,7 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.mismatch import Distance
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -237,6 +238,18 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if code in SHORTAGES and self.origin.owner:
             summary += f", and {self.origin.owner.kind} {self.origin.owner.name} sets the request"
         return summary
+
+    def shared_text(self) -> str:
+        """Word a shortage without the pod's own request."""
+        if self.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not self._states_amounts:
+            return ""
+        if self.main.too_large:
+            return self.summary()
+        nodes = f"nodes {self.nodes.scope}" if self.nodes.scope else "its nodes"
+        resource = self.main.cause.key
+        free = self.main.closest_free or 0
+        amount = f" (at most {format_resource_amount(resource, free)} free)" if free > 0 else ""
+        return f"{nodes} lack {resource}{amount}"
 
     def _is_limited_by(self, code: CauseCode) -> bool:
         return any(limit.cause.code == code for limit in self.narrowing.limits)
