@@ -19,6 +19,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
@@ -71,7 +72,7 @@ class PackingModel:
         cluster = simulator.session.cluster
         nodes = cluster.nodes
         records = (pod for pods in movable_pods(cluster)[0] for pod in pods)
-        by_workload = group_pairs((simulator.api_state.workload_of(pod.pod), pod) for pod in records)
+        by_workload = group_pairs((root_owner(pod.pod, cluster.objects), pod) for pod in records)
         self.workloads = sorted(by_workload)
         self.pods = [pod for key in self.workloads for pod in sorted(by_workload[key], key=lambda pod: pod.name)]
         self.replicas = np.array([len(by_workload[key]) for key in self.workloads], np.int64)

@@ -213,7 +213,7 @@ class ReplacementSearch:
         return None if risk and is_swap and risk.event is not DisruptionKind.DRAIN else risk
 
     def _from_model(self, pool_type: PoolType, count: int, risk: EstimatedRisk | None) -> TypeResult:
-        limit = risk and PoolProblem(risk.text, estimate=risk)
+        limit = PoolProblem(risk.text, estimate=risk) if risk else None
         return replace(self._assumed_to_fit(pool_type, count, limit), is_by_requests=True)
 
     def _with_margin(self, proposed: TypeResult) -> TypeResult:
