@@ -96,8 +96,9 @@ def _uneven_spread_notes(
     ]
 
 
-def _skewed_workloads(result: SimulationResult) -> set[WorkloadKey]:
-    return {spread.workload for spread in violated_spreads(result.session, result.tasks, result.rollouts)}
+def _skewed_workloads(result: SimulationResult) -> list[WorkloadKey]:
+    spreads = violated_spreads(result.session, result.tasks, result.rollouts)
+    return list(dict.fromkeys(spread.workload for spread in spreads))
 
 
 def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:

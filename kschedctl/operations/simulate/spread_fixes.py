@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -27,6 +28,9 @@ from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
+_MAX_WORKLOADS: Final = 20
+"""Each edit is checked against the whole release and all earlier edits, so their cost grows faster than the input."""
+
 
 def spreading_steps(
     cluster: Cluster,
@@ -37,12 +41,12 @@ def spreading_steps(
     *,
     is_follow_up: bool = False,
 ) -> dict[WorkloadKey, ChangeStep]:
-    """Return a tested step for each uneven workload that has one.
+    """Return a tested step for each of the first uneven workloads that has one.
 
     A follow-up is rolled out in the cluster that the release leaves, which is cheaper than repeating the release.
     """
-    uneven = find_uneven(result)
-    keys = [key for key in map(workload_key, spec.manifests) if key in uneven]
+    in_release = set(map(workload_key, spec.manifests))
+    keys = [key for key in find_uneven(result) if key in in_release][:_MAX_WORKLOADS]
     alternatives = {key: list(_edits(result.api_state, key)) for key in keys}
 
     def outcome(trial: SimulationResult, changes: Sequence[Change]) -> FixOutcome:
