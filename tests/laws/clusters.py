@@ -6,6 +6,7 @@ from random import Random
 from tests.accuracy.consistency.clusters import GeneratedCluster
 from tests.support import manifests as m
 from tests.support.recommendations import vpa
+from tests.support.server_defaults import without_server_defaults
 
 WEB = "shop/deployment/web"
 _MAX_FEATURES = 4
@@ -23,7 +24,7 @@ def find(objects: list[dict], kind: str, name_prefix: str = "") -> list[dict]:
 
 
 def as_manifest(live_object: dict) -> dict:
-    manifest = deepcopy(live_object)
+    manifest = without_server_defaults(deepcopy(live_object))
     for key in ("uid", "creationTimestamp"):
         del manifest["metadata"][key]
     return manifest

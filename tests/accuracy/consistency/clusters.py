@@ -10,6 +10,7 @@ from collections import Counter
 from tests.support import kueue as q
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import AUTOSCALERS
+from tests.support.server_defaults import with_server_defaults
 
 FEATURES = {
     "pdb": 0.5,
@@ -93,6 +94,7 @@ class GeneratedCluster:
                 self._add(item)
 
     def _add(self, item, owner=None):
+        item.update(with_server_defaults(item))
         count = len(self.objects)
         metadata = item["metadata"]
         metadata["uid"] = f"uid-{count}"

@@ -14,6 +14,7 @@ from tests.support import cluster_autoscaler as ca
 from tests.support import karpenter
 from tests.support import manifests as m
 from tests.support.check_clusters import annotated, running
+from tests.support.server_defaults import with_server_defaults
 
 ZONES = ("zone-a", "zone-b", "zone-c")
 VARIANTS = ("cluster-autoscaler", "karpenter", "none-pending")
@@ -108,6 +109,9 @@ class CompanyCluster:
         self._zones = {host.name: host.zone for hosts in self._hosts.values() for host in hosts}
 
     def objects(self):
+        return map(with_server_defaults, self._objects())
+
+    def _objects(self):
         for name in ("default", "kube-system", "sandbox", m.NAMESPACE, *self._teams):
             yield m.manifest("v1", "Namespace", name)
         yield m.storage_class()
