@@ -249,8 +249,7 @@ def mark_recursive(paths: Iterable[Path | str], *, recursive: bool) -> list[str]
     from kschedctl.sources.content import RECURSIVE_SUFFIX
 
     return [
-        path.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path) else path
-        for path in map(os.fspath, paths)
+        path.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path) else path for path in map(str, paths)
     ]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Set
 from contextlib import contextmanager
+from typing import Final
 
 from msgspec import Struct
 
@@ -19,6 +20,9 @@ from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.replica_nodes import is_replica
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+
+_FEW_WORKLOADS: Final = 10
+"""With more, a trial of only their pods costs nearly as much as that of a whole zone."""
 
 
 class Exposure(Struct, frozen=True):
@@ -52,18 +56,39 @@ class LossTrials:
         return not nodes or self._spare_nodes.covers_failure(nodes, FailMode.GONE)
 
     @contextmanager
-    def trial(self, domain: str, order: EventOrder | None = None) -> Iterator[SimulationResult]:
-        """Yield the result of a loss. The pods of the other nodes in a zone are not replaced."""
+    def trial(
+        self, domain: str, order: EventOrder | None = None, only: Set[WorkloadKey] | None = None
+    ) -> Iterator[SimulationResult]:
+        """Yield the result of a loss. It replaces the pods of the reached nodes, or `only` those of some workloads."""
         with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork:
             fork.reporting = ReportingOptions(None)
             api_state = fork.api_state
             api_state.order = order or api_state.order
-            other_nodes = [name for name in self._nodes[domain] if name not in self._reached]
-            for pod in filter(is_replica, api_state.pods_on(other_nodes)):
-                api_state.delete_pod(pod)
+            for pod in filter(is_replica, api_state.pods_on(self._nodes[domain])):
+                if pod.spec.node_name not in self._reached or (only and api_state.workload_of(pod) not in only):
+                    api_state.delete_pod(pod)
             yield Disruption(self._kind, (domain,)).simulate(fork)
 
-    def exposure(self, domain: str) -> Exposure:
+    @property
+    def known_exposures(self) -> list[Exposure]:
+        """What the losses do that were already tried."""
+        return list(self._exposures.values())
+
+    def exposures(self, domain: str, workloads: Set[WorkloadKey]) -> Iterator[Exposure]:
+        """Yield what all losses do, starting with the cheapest evidence about `workloads` that `domain` has hit."""
+        api_state = self._simulator.api_state
+        pods = [pod for key in workloads for pod in api_state.descendant_pods(key)]
+        needs_others = any(pod.spec.affinity and pod.spec.affinity.pod_affinity for pod in pods)
+        if self._nodes.get(domain, [])[1:] and len(workloads) <= _FEW_WORKLOADS and not needs_others:
+            # Pods that fail without any rival, as with a volume in that zone, fail in every order.
+            with self.trial(domain, only=workloads) as result:
+                short = {pod.workload for pod in result.unscheduled} & workloads
+            yield Exposure(short)
+        hosts = {pod.spec.node_name for pod in pods}
+        for other in sorted(self.domains, key=lambda other: (other != domain, hosts.isdisjoint(self._nodes[other]))):
+            yield self._exposure(other)
+
+    def _exposure(self, domain: str) -> Exposure:
         """Return the workloads that a loss can hit."""
         if domain not in self._exposures and not self.is_proven_safe(domain):
             with self.trial(domain) as result:
@@ -72,14 +97,6 @@ class LossTrials:
                 at_stake = {key for key, stake in Contest(result).stakes.items() if stake.fewest < stake.wanted}
             self._exposures[domain] = Exposure(short, at_stake)
         return self._exposures.setdefault(domain, Exposure())
-
-    @property
-    def known_exposure(self) -> Exposure:
-        """The sum of the exposures that were asked for so far."""
-        return Exposure(
-            {key for exposure in self._exposures.values() for key in exposure.short},
-            {key for exposure in self._exposures.values() for key in exposure.at_stake},
-        )
 
     def in_another_order(self, domain: str, workloads: Set[WorkloadKey], *, are_short: bool) -> Set[WorkloadKey]:
         """Return the `workloads` that some other order of a loss leaves short of pods, or else leaves complete."""

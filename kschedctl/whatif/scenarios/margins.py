@@ -130,10 +130,12 @@ def _newly_hit(
     added = (pods.keys() & impact.added) - lacked_pods
     hit = pods.keys() - lacked_pods - added
     contest = Contest(trial)
-    hit -= _without_margin(hit, before.known_exposure, contest, impact)
-    for other_domain in dict.fromkeys([domain, *before.domains]):
-        if hit:
-            hit -= _without_margin(hit, before.exposure(other_domain), contest, impact)
+    for exposure in before.known_exposures:
+        hit -= _without_margin(hit, exposure, contest, impact)
+    for exposure in before.exposures(domain, frozenset(hit)) if hit else ():
+        hit -= _without_margin(hit, exposure, contest, impact)
+        if not hit:
+            break
     obstacles = {key: loss_obstacle(pods[key], trial) for key in hit | added}
     # A new workload that is tied to its node or zone, as by a volume, never had that margin.
     return {key: obstacle for key, obstacle in obstacles.items() if obstacle.is_capacity or key not in added}
