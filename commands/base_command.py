@@ -212,6 +212,14 @@ class KubectlStyleGroup(TyperGroup):
             with formatter.section(heading):
                 formatter.write_dl([(name.ljust(width), self.command_summary(ctx, name)) for name in names])
 
+    def format_epilog(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """Print the first paragraph of the `epilog` as examples, and the rest as text."""
+        examples, _, text = (self.epilog or "").strip().partition("\n\n")
+        _write_examples(examples.splitlines(), ctx, formatter)
+        if text:
+            formatter.write_paragraph()
+            formatter.write_text(text)
+
     def command_summary(self, ctx: Context, command_name: str) -> str:
         """Return the first paragraph of a subcommand's help."""
         command = self.get_command(ctx, command_name)

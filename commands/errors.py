@@ -14,6 +14,7 @@ from kschedctl.errors import KschedError, PluginError, problems_of
 from kschedctl.sources.atomic_write import replace_together
 
 from .messages import print_stderr
+from .option_hints import option_hint
 
 
 class ExitCode(IntEnum):
@@ -78,9 +79,11 @@ def _report_usage(error: typer.TyperException) -> None:
     suggested_names = getattr(error, "possibilities", None)
     error_text = error.message if suggested_names else " ".join(error.format_message().split())
     print_stderr(error_text[:1].lower() + error_text[1:].removesuffix("."), "error")
-    if suggested_names:
-        print_stderr(f"did you mean {' or '.join(suggested_names)}?", "hint")
     context = getattr(error, "ctx", None)
+    if context and (hint := option_hint(context.command.name, getattr(error, "option_name", ""))):
+        print_stderr(hint, "hint")
+    elif suggested_names:
+        print_stderr(f"did you mean {' or '.join(suggested_names)}?", "hint")
     if context is not None:
         print_stderr(f"see {context.command_path} --help", "hint")
 

@@ -62,6 +62,12 @@ _EQUIVALENTS: Final = {
     "delete": "simulate --delete",
 }
 """What to suggest for the words that users know from kubectl and similar tools."""
+_EPILOG: Final = """
+kschedctl explain deploy/web -n shop
+kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80%
+
+Each command has --help. The manual starts at docs/getting-started.md in the source repository.
+"""
 
 
 def _print_version(is_version_requested: bool) -> None:
@@ -89,7 +95,7 @@ def root_command() -> LazyGroup:
     app = typer.Typer(
         rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False, context_settings=HELP_SETTINGS
     )
-    app.callback(cls=LazyGroup)(_main)
+    app.callback(cls=LazyGroup, epilog=_EPILOG)(_main)
     root_group = typer.main.get_group(app)
     assert isinstance(root_group, LazyGroup)
     root_group.summaries = COMMAND_SUMMARIES

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from kschedctl.conformance.model import CategoryCounts, ConformanceReport, PodDifference
+from kschedctl.objects.phrases import plural
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.formats import DisplayOptions
 
@@ -46,7 +47,7 @@ def _verdict_line(report: ConformanceReport, display_options: DisplayOptions) ->
     verdict_mark = ("✓" if all_agree else "✗") if display_options.unicode else ("ok:" if all_agree else "no:")
     agreeing_text = "All" if all_agree else f"{report.agreeing:,} of"
     percent_suffix = "" if all_agree else f" ({report.percent:.2f}%)"
-    counts_text = f"{agreeing_text} {report.pods:,} pods in {report.cases:,} cases"
+    counts_text = f"{agreeing_text} {plural(report.pods, 'pod')} in {plural(report.cases, 'case')}"
     other_cases = {"Karpenter": report.karpenter_cases, "Kueue": report.kueue_cases}
     cases = {"kube-scheduler": report.cases - sum(other_cases.values()), **other_cases}
     *others, last = [program for program, count in cases.items() if count] or ["kube-scheduler"]

@@ -30,7 +30,7 @@ def half_wrong(tmp_path):
 def test_exits_0_when_all_results_match_kube_scheduler(run):
     result = run("conformance", str(EDGE))
     assert result.code == 0
-    assert result.out.startswith("✓ all of 45 pods in 20 cases")
+    assert result.out.startswith("✓ All 45 pods in 20 cases")
     assert max(map(len, result.out.splitlines())) <= 80
 
 
@@ -46,7 +46,7 @@ def test_exits_0_when_all_results_match_kube_scheduler(run):
 def test_case_files_with_bom_utf16_or_crlf_are_read(run, tmp_path, change):
     path = tmp_path / "cases.jsonl"
     path.write_bytes(change(gzip.decompress(EDGE.read_bytes())))
-    assert run("conformance", str(path), "-q").out.startswith("✓ all of 45 pods")
+    assert run("conformance", str(path), "-q").out.startswith("✓ All 45 pods")
 
 
 def test_truncated_gzip_file_exits_2(run, tmp_path):
@@ -94,7 +94,7 @@ def test_emit_prints_the_same_outcomes_as_golden_cases(run):
 @pytest.mark.slow
 def test_cases_are_read_from_stdin(run):
     result = run("conformance", "-", "-q", stdin=EDGE.read_bytes())
-    assert (result.code, result.out) == (0, "✓ all of 45 pods in 20 cases decided as kube-scheduler does\n")
+    assert (result.code, result.out) == (0, "✓ All 45 pods in 20 cases decided as kube-scheduler does\n")
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,7 @@ def test_crash_counts_as_a_difference(scenario):
 def test_table_shows_per_category_totals_when_all_pods_agree(scenario):
     text = "".join(table_pieces([count(scenario, (RIGHT, RIGHT)).report(3)], DisplayOptions()))
     assert text.splitlines() == [
-        "✓ all of 1 pods in 1 cases decided as kube-scheduler does",
+        "✓ All 1 pod in 1 case decided as kube-scheduler does",
         "",
         "category  pods  agree  percent  preemption only  unsupported  otherwise",
         "node         1      1   100.00                0            0          0",
