@@ -143,6 +143,7 @@ def gate(
     from kschedctl.operations.shared.inputs.options import SimulationOptions
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.sources.checkout_links import CHECKOUT_VARIABLE, confine_links
+    from kschedctl.sources.content import RECURSIVE_SUFFIX
     from kschedctl.whatif.scenarios.capacity_limits import parse_max_utilization
 
     from .gate_arguments import split_gate_arguments
@@ -161,9 +162,11 @@ def gate(
     utilization_limits = parse_max_utilization(max_utilization or ())
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*(scenario_files or ()), *(filename or ()), *(base or ())])
-    files, positional_manifests = split_gate_arguments(scenario_files or (), sys.stdin.buffer)
-    context.params.update(scenario_files=files, manifests=positional_manifests)  # for follow-up commands
-    manifests = ManifestOptions(filename, None, recursive).paths(positional_manifests)
+    arguments = ManifestOptions(recursive=recursive).paths(scenario_files)
+    files, positional_manifests = split_gate_arguments(arguments, sys.stdin.buffer)
+    as_typed = [path.removesuffix(RECURSIVE_SUFFIX) if recursive else path for path in positional_manifests]
+    context.params.update(scenario_files=files, manifests=as_typed)  # for follow-up commands
+    manifests = [*positional_manifests, *ManifestOptions(filename, None, recursive).paths()]
     base_manifests = ManifestOptions(base, None, recursive).paths()
     manifests += _rendered_release(kustomize, has_base=bool(base or base_kustomize))
     base_manifests += _rendered_base(base_kustomize)

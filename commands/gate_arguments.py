@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable
+from itertools import filterfalse
 from typing import BinaryIO, Final
 
 from kschedctl.errors import KschedError
@@ -12,7 +13,9 @@ from kschedctl.objects.similar_names import closest_name
 from kschedctl.sources.content import RECURSIVE_SUFFIX, Input
 from kschedctl.sources.document import Document, read_documents
 from kschedctl.sources.paths import rereadable, resolve
+from kschedctl.sources.untyped_data import mapping_at
 
+_GROUP: Final = "kschedctl.dev"
 _SCENARIO_LINE: Final = re.compile(rb"""apiVersion["']?:\s*["']?ksched|^expectations:""", re.MULTILINE)
 
 
@@ -21,6 +24,9 @@ def split_gate_arguments(arguments: Iterable[str], stdin: BinaryIO) -> tuple[lis
 
     A file that may be meant as a scenario counts as one. As a manifest of an unknown kind it would be skipped, and
     the gate would pass without its expectations.
+
+    Raises:
+        InputError: A directory has such a file.
     """
     scenarios: list[str] = []
     manifests: list[str] = []
@@ -31,13 +37,16 @@ def split_gate_arguments(arguments: Iterable[str], stdin: BinaryIO) -> tuple[lis
 
 
 def _holds_manifests(path: str) -> bool:
-    if os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX)):
-        return True
     try:
         inputs = resolve(path, None, is_cluster=False)
-        return not inputs.is_single_file or _is_manifest_file(inputs.files[0])
-    except KschedError:  # reported with the problems of the other scenario files
-        return False
+        suspects = [file for file in inputs.files if inputs.is_single_file or _SCENARIO_LINE.search(file.read())]
+        scenario = next(filterfalse(_is_manifest_file, suspects), None)
+    except KschedError:  # whatever reads the path reports it
+        return os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX))
+    if scenario is not None and not inputs.is_single_file:
+        hint = "Name each scenario file as an argument, and keep it apart from the manifests."
+        raise scenario.error("this looks like a scenario, but a directory is read as manifests", hint=hint)
+    return scenario is None
 
 
 def _is_manifest_file(file: Input) -> bool:
@@ -48,11 +57,11 @@ def _is_manifest_file(file: Input) -> bool:
 
 
 def _may_be_scenario(document: Document) -> bool:
-    fields = document.data if isinstance(document.data, dict) else {}
+    fields = mapping_at(document.data)
     group = str(fields.get("apiVersion")).partition("/")[0]
-    if group.startswith("ksched") or any(_resembles(field, "expectations") for field in fields):
+    if _resembles(group, _GROUP) or any(_resembles(field, "expectations") for field in fields):
         return True
-    is_custom_resource = "." in group and "spec" in fields
+    is_custom_resource = "." in group and "spec" in fields and not group.startswith("ksched")
     return not is_custom_resource and _resembles(fields.get("kind"), "Scenario")
 
 

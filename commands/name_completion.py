@@ -16,16 +16,23 @@ from .cluster_source import selects_live_cluster
 
 _REQUEST_SECONDS: Final = 3.0
 _TOTAL_SECONDS: Final = 5.0
+_USUAL_VALUES: Final = {"survive": ("nodes=1", "zones=1"), "max_utilization": ("cpu=80%", "memory=80%")}
 _WORKLOAD_KINDS: Final = ("deployment", "statefulset", "daemonset", "job", "cronjob")
 _PLAIN_WORD: Final = re.compile(r"\w[\w./-]*", re.ASCII)
 """bash inserts completions unquoted and zsh evaluates them, so no other word is offered."""
 
 
 def add_name_completion(parameters: Iterable[Parameter]) -> None:
-    """Complete each parameter whose metavar says that it takes a name."""
+    """Complete each parameter whose metavar says that it takes a name, and the options with usual values."""
     for parameter in parameters:
         if re.search(r"^\[?NODE|(KIND|TYPE)/NAME", parameter.metavar or "") or parameter.name == "namespace":
             parameter._custom_shell_complete = _complete
+        elif parameter.name in _USUAL_VALUES:
+            parameter._custom_shell_complete = _complete_value
+
+
+def _complete_value(_: Context, parameter: Parameter, incomplete: str) -> list[str]:
+    return [value for value in _USUAL_VALUES[parameter.name or ""] if value.startswith(incomplete)]
 
 
 def _complete(ctx: Context, parameter: Parameter, incomplete: str) -> list[str]:

@@ -270,7 +270,6 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
         (("--output-file", "junit=/nowhere/a.xml"), "cannot be written"),
         (("-o", "name"), "'name' is not one of table, wide, json, yaml, markdown, html, junit, sarif, github"),
         (("missing.yaml",), "no such file"),
-        (("fixtures",), "fixtures: is a directory; a file is expected here"),
     ],
 )
 def test_invalid_arguments_exit_2_with_message(run, arguments, message):

@@ -198,7 +198,7 @@ CHANGES = [
     ),
     # The same goes for the failures that these commands try by themselves.
     turns_on("--fail-mode unreachable", contains("effect", "down"), "-c database.json", only="check", question=""),
-    blocks("--fail-mode unreachable", "-c database.json --survive nodes=1", only="plan"),
+    blocks("--fail-mode unreachable", "-c database.json --survive nodes=1", only="plan,gate"),
     blocks("--label 'b1 pool=other'"),
     blocks("--taint 'b1 dedicated:NoSchedule'"),
     blocks("--patch cordon-patch.json"),
@@ -393,6 +393,7 @@ CAPACITY_AND_PLAN = [
     unblocks("--catalogue types.json"),
     blocks("--max-cost 0.5", PRICED),
     blocks("--survive nodes=1"),
+    blocks("--max-utilization cpu=10%"),
     unblocks("--except-pinned", "-c pinned.json --survive nodes=1"),
     Effect("--trials 1", exit_code, 0, 2, f"{PRICED} --survive nodes=1"),
     Effect("--shrink", field("kind"), "NodePlan", "Consolidation", question=""),

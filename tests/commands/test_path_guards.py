@@ -118,7 +118,7 @@ NOT_PATHS = """
     --fail-domain --feature-gates --grow --headroom --keep --keep-annotation --kube-version --kubernetes-version
     --label --listen --max-surge --max-unavailable --namespace --node --platform --pod-selector --priority
     --proportions --release --remove-node --replace-pool --replicas --repo --rows --scale --selector --set
-    --set-string --show --survive --taint --to-feature-gates --to-version --uncordon --versus nodes
+    --set-string --show --survive --taint --to-feature-gates --to-version --uncordon --versus nodes --max-utilization
 """
 LOGS = ("--extender-recording", "--results")
 """These files grow line by line, so that an interrupted run keeps its work."""

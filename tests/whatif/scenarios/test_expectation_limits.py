@@ -61,6 +61,7 @@ LIMITS = {
     "headroom share": (lambda share: placed("a1", 3000, headroom={"cpu": share}), "75%", "75.1%"),
     "headroom pool": (lambda cpu: placed("a1", cpu, headroom=[{"nodes": "a1", "cpu": "25%"}]), 3000, 3001),
     "growth percent": (lambda percent: placed("a1 b1", 3000, growth=percent), "50%", "51%"),
+    "max-utilization": (lambda cpu: placed("a1", cpu, maxUtilization={"cpu": "25%"}), 3000, 3001),
     "survives nodes": (lambda n: placed("a1 b1", 3000, survives={"nodes": n}), 1, 2),
     "survives zones": (lambda n: placed("a1 b1", 3000, survives={"zones": n}), 1, 2),
     "survives request": (lambda cpu: placed("a1 b1 c1", cpu, survives={"nodes": 1}), 2000, 2001),
