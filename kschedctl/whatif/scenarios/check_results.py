@@ -21,7 +21,7 @@ from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.growth.usable_nodes import MissingRoom
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
-from kschedctl.whatif.scenarios.values import NodeGroup, PoolHeadroom
+from kschedctl.whatif.scenarios.values import LimitedPool, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
@@ -128,10 +128,10 @@ class UnusableHeadroom(Struct, frozen=True):
     free_percent: float
 
 
-class PoolUsage(Struct, frozen=True):
+class LimitedPoolUsage(Struct, frozen=True):
     """How much of a resource is requested on the schedulable `nodes` of a pool."""
 
-    group: NodeGroup
+    group: LimitedPool
     nodes: Sequence[str]
     resource: str
     usage: ResourceUsage
@@ -180,7 +180,7 @@ class ExpectationResult(Struct, frozen=True):
     pinned_obstacles: tuple[WorkloadKey, ...] = ()
     unusable_headroom: tuple[UnusableHeadroom, ...] = ()
     overdue_pods: tuple[Pod, ...] = ()
-    pools: tuple[PoolUsage, ...] = ()
+    pools: tuple[LimitedPoolUsage, ...] = ()
 
     @property
     def passed(self) -> bool:

@@ -13,13 +13,13 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_sums
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.utilization import ResourceUsage
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, PoolUsage, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.headroom import falls_short, shortfall_advice
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.release_pools import release_pools
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
-from kschedctl.whatif.scenarios.values import PERCENTAGE_PATTERN, NodeGroup, PoolHeadroom
+from kschedctl.whatif.scenarios.values import PERCENTAGE_PATTERN, LimitedPool, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 
 
@@ -48,17 +48,17 @@ def _check_resource(resource: str, result: SimulationResult) -> None:
 
 
 def _fullest_first(
-    resource: str, pools: Mapping[NodeGroup, Sequence[str]], result: SimulationResult
-) -> list[PoolUsage]:
+    resource: str, pools: Mapping[LimitedPool, Sequence[str]], result: SimulationResult
+) -> list[LimitedPoolUsage]:
     usages = []
     for group, nodes in pools.items():
         usage = result.utilization_after.total(set(nodes)).get(resource)
         if usage and usage.allocatable:
-            usages.append(PoolUsage(group, nodes, resource, usage))
+            usages.append(LimitedPoolUsage(group, nodes, resource, usage))
     return sorted(usages, key=lambda pool: (-pool.usage.requested_fraction, pool.nodes))
 
 
-def _violations(pools: Sequence[PoolUsage], limit: float, result: SimulationResult) -> Iterator[Violation]:
+def _violations(pools: Sequence[LimitedPoolUsage], limit: float, result: SimulationResult) -> Iterator[Violation]:
     free_percent = float(100 - Decimal(str(limit)))
     for pool in pools:
         headroom = PoolHeadroom("", pool.resource, free_percent, (), pool.group)

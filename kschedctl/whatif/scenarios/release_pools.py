@@ -14,13 +14,13 @@ from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.replica_nodes import ReplicaNodes, one_per_controller
-from kschedctl.whatif.scenarios.values import NodeGroup
+from kschedctl.whatif.scenarios.values import LimitedPool
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.workload import pod_template
 
 
-def release_pools(context: CheckContext) -> tuple[dict[NodeGroup, list[str]], bool]:
+def release_pools(context: CheckContext) -> tuple[dict[LimitedPool, list[str]], bool]:
     """Return the schedulable nodes of each pool, and whether all pools count because no pod singles out any.
 
     Nodes without a pool label may be of any kind, so among them only the usable ones count.
@@ -35,7 +35,7 @@ def release_pools(context: CheckContext) -> tuple[dict[NodeGroup, list[str]], bo
         usable |= (own & workers) or (own & names)
     counted = usable or workers
     pools = {}
-    for group, members in group_pairs((NodeGroup.of(node), node) for node in nodes).items():
+    for group, members in group_pairs((LimitedPool.of(node), node) for node in nodes).items():
         others = frozenset(node.name for node in members if node.name not in counted)
         if len(others) < len(members):
             excluded = others - workers if node_pool(members[0]) else others

@@ -76,7 +76,7 @@ class CostExpectation(Struct, frozen=True):
     parsed_catalog: NodeTypeCatalog | None = None
 
 
-class NodeGroup(Struct, frozen=True):
+class LimitedPool(Struct, frozen=True):
     """A node pool, or else the nodes that have the same instance type and lasting taints, without the `excluded`."""
 
     pool: str
@@ -84,7 +84,7 @@ class NodeGroup(Struct, frozen=True):
     excluded: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, node: Node) -> NodeGroup:
+    def of(cls, node: Node) -> LimitedPool:
         """Return the group of a node."""
         if pool := node_pool(node):
             return cls(pool)
@@ -99,7 +99,7 @@ class NodeGroup(Struct, frozen=True):
 
     def includes(self, node: Node) -> bool:
         """Return whether a node belongs to it. That may be one which a fix has added."""
-        return node.name not in self.excluded and NodeGroup.of(node).key == self.key
+        return node.name not in self.excluded and LimitedPool.of(node).key == self.key
 
 
 class PoolHeadroom(Struct, frozen=True):
@@ -112,7 +112,7 @@ class PoolHeadroom(Struct, frozen=True):
     resource: str
     percent: float
     path: tuple[str | int, ...]
-    group: NodeGroup | None = None
+    group: LimitedPool | None = None
 
 
 class Expectations(Struct, frozen=True):

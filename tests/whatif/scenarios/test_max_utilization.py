@@ -116,3 +116,15 @@ def test_tested_fix_meets_all_options(cluster, options):
 
     assert report["fixes"][0]["proof"] == "passes"
     assert cli.ask(f"{LIMIT} {options} --changes fix.yaml", cluster, release).passed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("autoscaler", ["karpenter", "cluster-autoscaler"])
+@pytest.mark.parametrize(("share", "passes"), [("77%", True), ("76%", False)])
+def test_new_nodes_count_for_their_pool(autoscaler, share, passes):
+    folder = Path(__file__).parents[3] / "fixtures/autoscaling"
+    inputs = [str(folder / "web.yaml"), "-c", str(folder / f"{autoscaler}.yaml")]
+
+    result = cli.run("gate", *inputs, "--autoscale", "--no-fixes", "--max-utilization", f"cpu={share}")
+
+    assert result.passed == passes
