@@ -177,6 +177,7 @@ def capacity(
                 growing_namespace=explicit_namespace(candidates.namespace),
                 fail_mode=changes.fail_mode or FailMode.GONE,
                 allows_estimates=report.output is Format.TABLE,  # it shows only the overall growth
+                only_shown_fixes=report.output is Format.TABLE and not fix_file,
             )
             capacity_report = capacity_overview(loaded, question, observer=observer)
         else:

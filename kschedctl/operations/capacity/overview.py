@@ -11,6 +11,7 @@ The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model t
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 from typing import BinaryIO, Final
 
@@ -36,7 +37,7 @@ from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.build import growth_report, pool_report, trend_report
-from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
+from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend, Growth, PoolNodeLoss
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.simulation.modes import FailMode
@@ -44,7 +45,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.growth import Grow, stores_without_disks
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import grown_share, pools_of
-from kschedctl.whatif.growth.search import GrowthSearch
+from kschedctl.whatif.growth.search import ClusterGrowth, GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.growth.usable_nodes import UsableNodes
 from kschedctl.whatif.orders import Question
@@ -60,11 +61,13 @@ class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):
         growing_namespace: The only namespace whose workloads grow, or None for all.
         fail_mode: What happens to the nodes that fail.
         allows_estimates: Let the growth of single pools be an estimate. The overall figure is always confirmed.
+        only_shown_fixes: Search for no fixes if the first step is to run `plan`.
     """
 
     growing_namespace: str | None = None
     fail_mode: FailMode = FailMode.GONE
     allows_estimates: bool = False
+    only_shown_fixes: bool = False
 
 
 _DEFAULT_QUESTION: Final = OverviewQuestion()
@@ -113,7 +116,7 @@ def _overview(
     losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
     growing = {workload.key for workload in search.workloads}
     surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}
-    growth, by_pool = search.run(
+    figures = search.run(
         pools,
         surviving,
         check_new_pods,
@@ -121,6 +124,7 @@ def _overview(
         only_first_step=tests_fix,
         estimates_pools=question.allows_estimates,
     )
+    growth = figures.today
     usable_nodes = UsableNodes(simulator, pools)
     stores = stores_without_disks(simulator.api_state, max(growth.percent, 1) if growth else 1, selection)
     if cluster.session.has_autoscaler and not cluster.autoscales:
@@ -146,7 +150,7 @@ def _overview(
         growth=growth_report(growth) if growth else None,
         pools=[
             pool_report(
-                settled, pool, by_pool.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
+                settled, pool, figures.pools.get(pool.name), losses.get(pool.name), growing, usable_nodes.crowded(pool)
             )
             for pool in pools
         ],
@@ -162,6 +166,7 @@ def _overview(
             pinned=list(dict.fromkeys(workload for loss in losses.values() for workload in loss.pinned)),
             stores=list(map(named, stores)),
         ),
+        growth_after_node_loss=_growth_after_node_loss(figures, losses.values()),
     )
     obstacle = growth.obstacle if growth and not growth.percent else None
     failed_growth = [Grow(max(obstacle.percent, 1), selection)] if obstacle else []
@@ -171,8 +176,15 @@ def _overview(
         find_blocked=lambda: [obstacle.cause] if obstacle else [],
         final_session=simulator.session,
         ask_again=lambda changed: _overview(changed, question, tests_fix=True),
+        wants_fixes=False if question.only_shown_fixes and report.needs_node_plan else None,
     )
     return answer(prepared, simulated, lambda _: report)
+
+
+def _growth_after_node_loss(figures: ClusterGrowth[BlockedWorkload], losses: Iterable[PoolNodeLoss]) -> Growth | None:
+    if figures.today and any(loss.of_movable_pods.survives is False for loss in losses):
+        return Growth(percent=None, estimated=False, limit=None)
+    return growth_report(figures.after_node_loss) if figures.after_node_loss else None
 
 
 def _is_unready(node: Node) -> bool:

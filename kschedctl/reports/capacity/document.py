@@ -125,6 +125,8 @@ def _workloads_table(report: Capacity) -> Table:
 def _nodes_table(report: Capacity) -> Table:
     """Tabulate the nodes. Brief formats omit those on which nothing fits."""
     nodes_with_capacity = sum(node.total > 0 for node in report.nodes) or len(report.nodes)
+    if nodes_with_capacity + 1 == len(report.nodes):  # the count of the rest would take the same row
+        nodes_with_capacity += 1
     has_many_workloads = len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS
     table = TableBuilder(report.nodes)
     table.add(Column("node", CellKind.NAME_CUT), lambda node: node.name)

@@ -156,11 +156,14 @@ def _yes(
     if main_caveat is None:
         return headline, diagnostic
     statement = _statements(doubts or [main_caveat])[0]
+    if subject.overview:  # the evidence for a doubt must not displace the figures
+        diagnostic = replace(diagnostic, warnings=statement.evidence)
+    else:
+        diagnostic = replace(diagnostic, evidence=[*statement.evidence, *subject.evidence])
     conjunction = "and" if ", but " in subject.result else "but"
     link = f", {conjunction} that is uncertain: " if main_caveat.is_open else f", {conjunction} "
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
-        evidence=[*statement.evidence, *subject.evidence],
         steps=[*diagnostic.steps, *_untested_steps(main_caveat, statement, answer)],
     )
 

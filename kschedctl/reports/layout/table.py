@@ -45,6 +45,7 @@ class Column(Struct, frozen=True):
         omit_title_in_list: Omit the title when rows are printed as a list.
         keep_title_case: Keep the title's case because it is a name from the input.
         is_detail: Leave the column to `-o wide` if names would have to be truncated otherwise.
+        overline: A word before the title. The terminal puts it on a row above, to keep the column narrow.
     """
 
     title: str
@@ -57,6 +58,7 @@ class Column(Struct, frozen=True):
     omit_title_in_list: bool = False
     keep_title_case: bool = False
     is_detail: bool = False
+    overline: str = ""
 
     @property
     def heading(self) -> str:
@@ -66,7 +68,7 @@ class Column(Struct, frozen=True):
     @property
     def name(self) -> str:
         """The long title, or else the title."""
-        return self.long_title or self.title
+        return f"{self.overline} {self.long_title or self.title}".lstrip()
 
 
 class NodeNames(Struct, frozen=True):

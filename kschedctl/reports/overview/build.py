@@ -101,6 +101,7 @@ def pool_report(
         full_nodes=list(map(_full_node, crowded)),
         pods_without_controller=sum(record.pod_class.controller is None for record in pods_on(cluster, pool.nodes)),
         role=pool.role,
+        node_names=sorted(pool.nodes),
     )
 
 

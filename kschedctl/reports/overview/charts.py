@@ -25,14 +25,13 @@ def key_figures(report: CapacityOverview) -> list[KeyFigure]:
         requested = format_total(resource, sum(load.requested for load in loads))
         allocatable = format_total(resource, sum(load.allocatable for load in loads))
         figures.append(KeyFigure(label, f"{requested} of {allocatable}"))
-    if losses := [pool.node_loss for pool in report.pools if pool.node_loss]:
-        count = sum(bool(loss.survives) for loss in losses)
-        tone = Tone.YES if count == len(losses) else Tone.MIXED
-        figures.append(KeyFigure("Pools that survive a node loss", f"{count} of {len(losses)}", tone))
     if report.growth:
         figures.append(
             KeyFigure(f"Growth in replicas, for {share_text(report.growing_share)}", growth_text(report.growth))
         )
+    if safe := report.growth_after_node_loss:
+        text, tone = (growth_text(safe), Tone.PLAIN) if safe.percent else ("0%", Tone.MIXED)
+        figures.append(KeyFigure("Growth with a spare node", text, tone))
     return figures
 
 

@@ -7,6 +7,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import field
 
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
@@ -132,6 +133,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     pods_without_controller: Annotated[int, doc("Its pods that nothing replaces, which `nodeLoss` leaves out.")] = 0
     full_nodes: Annotated[list[FullNode], doc("The full nodes that its average hides, the fullest first.")] = []
     role: Annotated[str, _ROLE] = ""
+    node_names: Annotated[list[str], doc("Its nodes. Empty in reports of earlier releases.")] = []
 
     @property
     def fullest(self) -> str:
@@ -160,6 +162,22 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     def movable_loss(self) -> PoolNodeLoss | None:
         """The worst node loss for the pods that are not pinned."""
         return self.node_loss and self.node_loss.of_movable_pods
+
+    @property
+    def requested_share(self) -> float:
+        """The requested share of its fullest resource."""
+        return max((load.share for load in self.resources.values()), default=0)
+
+    @property
+    def fails_node_loss(self) -> bool:
+        """Whether a node loss leaves movable pods pending, and no autoscaler makes up for that."""
+        loss = self.movable_loss
+        return loss is not None and loss.survives is False and not loss.new_nodes
+
+    @property
+    def needs_node_after_loss(self) -> bool:
+        """Whether it survives a node loss only once an autoscaler has added a node."""
+        return self.movable_loss is not None and self.movable_loss.new_nodes > 0
 
     @property
     def is_nearly_full(self) -> bool:
@@ -270,6 +288,23 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     unready_nodes: Annotated[list[str], doc("The nodes among `otherNodes` that are not ready.")] = []
     namespace_share: Annotated[float | None, doc("Like `growingShare`, but of the requests in `namespace`.")] = None
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
+    growth_after_node_loss: Annotated[
+        Growth | None, doc("The growth at which all pools survive a node loss, except pinned pods. Null if unknown.")
+    ] = None
+
+    @property
+    def lacks_room_to_grow(self) -> bool:
+        """Whether even the least growth lacks capacity, although the changes fit."""
+        limit = self.growth.limit if self.growth else None
+        is_shortage = limit is not None and limit.first.cause.type in SHORTAGES
+        return is_shortage and self.changes_fit and self.simulated_answer() == "no"
+
+    @property
+    def needs_node_plan(self) -> bool:
+        """Whether several workloads lack the room to grow and no autoscaler can help, so that `plan` comes next."""
+        is_autoscaled = any(pool.autoscaler_limit for pool in self.pools)
+        is_as_recorded = not (self.changes or self.since or self.cluster.blockers)
+        return self.lacks_room_to_grow and self.growing_workloads > 1 and is_as_recorded and not is_autoscaled
 
     @property
     def ranked_pools(self) -> list[PoolOverview]:

@@ -9,7 +9,15 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import as_sentence, change_phrase, plural
 from kschedctl.objects.units import format_total
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.overview.model import ComparedPool, FullNode, Growth, PoolNodeLoss, PoolOverview, UsableRoom
+from kschedctl.reports.overview.model import (
+    CapacityOverview,
+    ComparedPool,
+    FullNode,
+    Growth,
+    PoolNodeLoss,
+    PoolOverview,
+    UsableRoom,
+)
 from kschedctl.reports.wording.set_aside import full_names
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.utilization import PODS
@@ -23,6 +31,13 @@ _MAX_ROOM_PERCENT: Final = 200
 def pool_name(pool: PoolOverview | ComparedPool) -> str:
     """Name a pool in a table."""
     return pool.role or pool.pool or UNNAMED_POOL
+
+
+def pool_title(report: CapacityOverview, pool: PoolOverview) -> str:
+    """Name a pool at the start of a sentence."""
+    if pool.pool or (pool.role and report.pools[1:]):
+        return f"Pool {pool_name(pool)}"
+    return "The pool of unlabeled nodes" if report.pools[1:] else "The cluster"
 
 
 def growth_text(growth: Growth | None) -> str:
@@ -69,14 +84,15 @@ def room_text(room: UsableRoom | None) -> str:
     return amount if room.percent is None or room.percent > _MAX_ROOM_PERCENT else f"{amount} (+{room.percent}%)"
 
 
-def room_cell(pool: PoolOverview) -> str:
+def room_cell(pool: PoolOverview, *, with_percent: bool = True) -> str:
     """Word a pool's usable room for a table. Today's nodes do not limit the growth of an autoscaled pool."""
     room = pool.room
     if room is None:
         return ""
     if not room.amount and pool.load_share < HIGH_SHARE:
         return "small gaps"
-    return room_text(replace(room, resource=column_title(room.resource), percent=None) if pool.can_add_nodes else room)
+    percent = room.percent if with_percent and not pool.can_add_nodes else None
+    return room_text(replace(room, resource=column_title(room.resource), percent=percent))
 
 
 def largest_pod_text(pool: PoolOverview) -> str:
@@ -108,6 +124,8 @@ def loss_clause(pool: PoolOverview) -> str:
         return "survives a node loss except for pinned pods"
     if loss.new_nodes:
         return f"survives a node loss only if {loss.autoscaler} adds {plural(loss.new_nodes, 'node')}"
+    if loss.survives and pool.pods_without_controller:
+        return "has pods that nothing replaces after a node loss"
     if loss.survives and pool.nodes == 1:
         return "no pod depends on its only node"
     if loss.survives:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
@@ -113,6 +113,20 @@ class PoolGrowth(Struct, Generic[T], frozen=True):
     full: FullPool | None
 
 
+class ClusterGrowth(Struct, Generic[T], frozen=True):
+    """The growth of all workloads together.
+
+    Attributes:
+        today: The growth that fits. None if no workload grows.
+        after_node_loss: The growth at which every pool survives a node loss. None unless all do so today.
+        pools: The figures by pool.
+    """
+
+    today: GrowthRange[T] | None = None
+    after_node_loss: GrowthRange[T] | None = None
+    pools: Mapping[str, PoolGrowth[T]] = {}
+
+
 class GrowthSearch(Generic[T]):
     """The growth trials on one cluster.
 
@@ -152,6 +166,7 @@ class GrowthSearch(Generic[T]):
         self._observer = SILENT
         self._trial_count = 0
         self._fatal_nodes: set[str] = set()
+        self._orders_with_growth: set[int] = set()
         self.budget = OrderBudget(options.orders)
         """The budget of the least growth, which decides the verdict."""
 
@@ -164,12 +179,12 @@ class GrowthSearch(Generic[T]):
         *,
         only_first_step: bool = False,
         estimates_pools: bool = False,
-    ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
+    ) -> ClusterGrowth[T]:
         """Return the growth of all workloads, and by pool.
 
         The `surviving` pools are known to survive a node loss today. `check` gets the trials that may rest on
         assumptions. `only_first_step` shows just whether any growth fits, which is enough to verify a fix.
-        `estimates_pools` confirms only the overall figure, unless a pool stops all growth or autoscalers act.
+        `estimates_pools` confirms only the overall figures.
         """
         if only_first_step:
             self._max_percent = _STEP
@@ -178,11 +193,11 @@ class GrowthSearch(Generic[T]):
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
         self._observer = observer
         if keys := harmed_workloads(settled):  # the changes do not fit even without growth
-            return GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))), {}
+            return ClusterGrowth(GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))))
         prepare_growth(self.simulator, self.workloads)
         self.simulator.api_state.template_daemon_pods = {}
         if not everything.workloads:
-            return None, {}
+            return ClusterGrowth()
         losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
         scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
@@ -191,11 +206,8 @@ class GrowthSearch(Generic[T]):
         if overall.percent > 0 and (obstacle := self._obstacle_to_any_growth(everything, overall.percent)):
             overall = GrowthRange(0, replace(obstacle, depends_on_order=True))
         overall = replace(overall, new_nodes=self._new_nodes_by_pod_count[self._added_pods(overall.percent)])
-        if estimates_pools and overall.percent > 0 and not self._session.autoscaling.enabled:
-            return overall, {
-                name: PoolGrowth(self._estimates[scope], self._estimates[losses[name]], self._full_pools.get(name))
-                for name, scope in scopes.items()
-            }
+        has_spare_nodes = all(pool.name in surviving for pool in pools)
+        safe = self._confirm_with_losses(overall, losses.values()) if has_spare_nodes else {}
         # The figures of a pool whose requests mostly stay are not worth more simulations.
         mostly_fixed = {pool.name for pool in pools if pool.share_of(everything.workloads) < MIN_GROWING_SHARE}
         today = {}
@@ -203,7 +215,7 @@ class GrowthSearch(Generic[T]):
             if (obstacle := overall.obstacle) and obstacle.workloads[0] in scope.workloads:
                 own_keys = [key for key in obstacle.workloads if key in scope.workloads]
                 today[name] = replace(overall, obstacle=replace(obstacle, workloads=own_keys))
-            elif name in mostly_fixed and self._estimates[scope].percent > overall.percent:
+            elif estimates_pools or (name in mostly_fixed and self._estimates[scope].percent > overall.percent):
                 today[name] = self._estimates[scope]
             else:
                 today[name] = self._confirm(scope, overall.percent)
@@ -212,10 +224,29 @@ class GrowthSearch(Generic[T]):
             if today[name].percent <= self._estimates[scope].percent:
                 self._estimates[scope] = replace(today[name], is_estimate=True)
             known_to_fit = 0 if name in surviving else -1
-            after_loss = self._estimates[scope] if today[name].is_estimate else self._confirm(scope, known_to_fit)
+            after_loss = self._estimates[scope]
+            if (own := safe.get(scope)) and not own.is_estimate:
+                known_to_fit = own.percent
+            if own and own.obstacle:
+                after_loss = own
+            elif not (estimates_pools or today[name].is_estimate):
+                after_loss = self._confirm(scope, known_to_fit)
             after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
             by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
-        return overall, by_pool
+        least = min((overall, *safe.values()), key=lambda growth: growth.percent)
+        least = replace(least, is_estimate=any(growth.is_estimate for growth in safe.values()))
+        return ClusterGrowth(overall, least if has_spare_nodes else None, by_pool)
+
+    def _confirm_with_losses(self, overall: GrowthRange[T], scopes: Iterable[_Scope]) -> dict[_Scope, GrowthRange[T]]:
+        """Confirm each pool's growth with a node loss, but only up to the least that any pool has reached so far."""
+        results = {}
+        least = overall.percent
+        spare_cycles = self._spare_cycles
+        for scope in sorted(scopes, key=lambda scope: self._estimates[scope].percent):
+            results[scope] = self._confirm(scope, 0, ceiling=least)
+            least = min(least, results[scope].percent)
+        self._spare_cycles = spare_cycles  # the figures of single pools have a budget of their own
+        return results
 
     def _estimate(
         self,
@@ -307,9 +338,13 @@ class GrowthSearch(Generic[T]):
         for key in {key for pool in pools for key in pool.workloads} - in_open_pools:
             self._stopped_at.setdefault(key, percent)
 
-    def _confirm(self, scope: _Scope, known_to_fit: int, *, is_required: bool = False) -> GrowthRange[T]:
+    def _confirm(
+        self, scope: _Scope, known_to_fit: int, *, is_required: bool = False, ceiling: int | None = None
+    ) -> GrowthRange[T]:
         """Narrow an estimate down to a growth that fits at once. Unless it `is_required`, only if that is cheap."""
         estimate = self._estimates[scope]
+        if ceiling is not None and (estimate.percent >= ceiling or not estimate.obstacle):
+            estimate = GrowthRange(min(estimate.percent, ceiling), is_estimate=True)
         obstacle = estimate.obstacle
         fitting = known_to_fit
         failing = obstacle.percent if obstacle else estimate.percent + 1
@@ -382,17 +417,19 @@ class GrowthSearch(Generic[T]):
             if slack_of(fork) >= ENOUGH_SLACK:
                 return None
             count = self.budget.take("the growth", _MAX_ORDERS, self._cycles(scope, 1), is_roomy=trial.is_roomy)
-        return self._try_orders(scope, 1, stops_at_failure=True, count=count)
+        # An order in which more has fit needs no second trial.
+        seeds = [seed for seed in range(count) if seed not in self._orders_with_growth]
+        return self._try_orders(scope, 1, stops_at_failure=True, seeds=seeds) if seeds else None
 
     def _try_orders(
-        self, scope: _Scope, percent: int, *, stops_at_failure: bool = False, count: int | None = None
+        self, scope: _Scope, percent: int, *, stops_at_failure: bool = False, seeds: Sequence[int] = ()
     ) -> GrowthObstacle[T] | None:
         """Grow at once, in several orders if that is tight. Stop as soon as two of them disagree."""
         cycles = self._cycles(scope, percent)
-        count = count or self._order_count(scope, percent)
+        seeds = seeds or range(self._order_count(scope, percent))
         obstacle = None
         has_passed = False
-        for seed in range(count if can_repeat(self._session, self._options, self._spec) else 1):
+        for seed in seeds if can_repeat(self._session, self._options, self._spec) else [0]:
             self._spare_cycles -= cycles
             self._trial_count += 1
             self._observer.progress("trials of growth", self._trial_count, None)
@@ -402,6 +439,8 @@ class GrowthSearch(Generic[T]):
                 self._new_nodes_by_pod_count |= Counter(
                     {self._added_pods(percent): len(fork.api_state.scale_up.nodes)}
                 )
+                if percent and not trial.affected_workloads:
+                    self._orders_with_growth.add(seed)
                 own = self._obstacle(trial, scope.workloads, scope.lost_nodes, percent, known=obstacle)
                 is_clear = (
                     own.workloads[0] in trial.unscaled
@@ -420,7 +459,9 @@ class GrowthSearch(Generic[T]):
         if seed not in self._simulators:
             order = EventOrder(abs(self._options.seed) + seed)
             options = options_for_order(self._options, order)
-            self._simulators[seed] = settle_for_growth(self._session, options, replace(self._spec, order=order))
+            self._simulators[seed] = settle_for_growth(
+                self._session, options, replace(self._spec, order=order), self.simulator.api_state.set_aside
+            )
             if self._allows_preemption(seed):
                 displace_placeholders(self._simulators[seed], self.workloads)
             else:

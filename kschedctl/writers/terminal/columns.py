@@ -28,6 +28,7 @@ class TextColumn(Struct, frozen=True):
         indents: An optional indent per cell.
         min_width: The minimum width.
         hanging_indent: How far to indent the continuation lines of a cell, so that they do not look like rows.
+        overline: A word on a row above the title.
     """
 
     title: str
@@ -38,11 +39,14 @@ class TextColumn(Struct, frozen=True):
     indents: Sequence[int] = ()
     min_width: int = 0
     hanging_indent: int = 0
+    overline: str = ""
 
 
 def render_columns(columns: Sequence[TextColumn], styles: Sequence[str] = ()) -> Text:
     """Join columns of equal length under their titles. `styles` optionally styles whole rows."""
     wrapped_titles = [wrap_text(text_column.title, text_column.width) for text_column in columns]
+    if any(column.overline for column in columns):
+        wrapped_titles = [[column.overline, *title] for column, title in zip(columns, wrapped_titles, strict=True)]
     wrapped_cells = [_wrap_cells(text_column) for text_column in columns]
     column_widths = [
         max(text_column.min_width, *map(cell_len, [*title, *(line for cell in column for line in cell)]))

@@ -110,7 +110,7 @@ class _ColumnData(Struct, frozen=True):
     def natural_width(self) -> int:
         """The width without wrapping or truncation."""
         bar_width = _BAR_WIDTH + GAP if self.has_bars else 0
-        return max(len(self.title), bar_width + max(map(len, self.texts), default=0))
+        return max(len(self.title), len(self.column.overline), bar_width + max(map(len, self.texts), default=0))
 
     @property
     def untruncated_width(self) -> int:
@@ -239,7 +239,10 @@ def _render_as_columns(
             ]
             text_columns.append(TextColumn(title, max(_BAR_WIDTH, len(title)), bars))
             title = ""
-        text_columns.append(TextColumn(title, width, column, data.column.kind is CellKind.NUMBER, data.styles))
+        is_number = data.column.kind is CellKind.NUMBER
+        text_columns.append(
+            TextColumn(title, width, column, is_number, data.styles, overline=data.column.overline.upper())
+        )
     return render_columns(text_columns, ["bold" if row.is_highlighted else "" for row in rows])
 
 
@@ -299,7 +302,8 @@ def _render_as_list(columns: Sequence[_ColumnData], rows: Sequence[Row], display
             text = fit_names(names, display.width - 4 * GAP) if names else data.texts[index]
             if text:
                 column = data.column
-                facts.append(text if column.omit_title_in_list else f"{safe_text(column.heading)} {text}")
+                label = safe_text(f"{column.overline} {column.heading}".lstrip())
+                facts.append(text if column.omit_title_in_list else f"{label} {text}")
         if facts:
             lines.append(Padding(Text(", ".join(facts)), (0, 0, 0, 2 * GAP)))
     return Group(*lines)
