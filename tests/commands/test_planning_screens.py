@@ -30,7 +30,6 @@ def passages(case, *options):
         ("drain * --replace --max-surge 0", "blocked"),
         ("check --fail-on degraded", "blocked"),
         ("capacity deploy/web -n shop", "blocked"),
-        ("capacity", "blocked"),
         ("plan --shrink --survive nodes=1", "blocked"),
     ],
 )
@@ -41,6 +40,16 @@ def test_headline_has_the_workload_and_the_stored_reason(command, key):
 
     assert "shop/web" in headline
     assert headline.endswith(entry["cause"]["reason"])
+
+
+@pytest.mark.slow
+def test_overview_has_the_stored_reason_below_its_table():
+    case = Case("capacity", FULL)
+    (entry,) = case.report()["blocked"]
+    headline, _table, sentences, *_ = passages(case)
+
+    assert "shop/web" in headline
+    assert entry["cause"]["reason"] in sentences
 
 
 @pytest.mark.slow

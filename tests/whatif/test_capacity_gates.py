@@ -133,7 +133,7 @@ def test_pools_are_ranked_by_their_limit(autoscaler, spare, first):
     limit, no_limit = (entry["autoscalerLimit"] for entry in case.report()["pools"])
 
     assert (limit["maximum"] / limit["size"], no_limit) == (1 + spare / 2, None)
-    assert first in screen(case).splitlines()[0]
+    assert screen(case).partition("NODE LOSS")[2].split()[0].startswith(first)
 
 
 @pytest.mark.parametrize(

@@ -130,7 +130,7 @@ def test_pool_that_cannot_lose_a_node_leads_although_another_is_fuller():
     case = Case("capacity --orders 1", cluster)
 
     assert [pool["nodeLoss"]["survives"] for pool in case.report()["pools"]] == [True, False]
-    assert "Pool small" in cli.run(*case.arguments, "-q").stdout
+    assert "pool small cannot lose a node" in cli.run(*case.arguments, "-q").stdout
 
 
 @pytest.mark.all_orders

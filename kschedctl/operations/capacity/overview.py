@@ -45,7 +45,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.growth import Grow, stores_without_disks
 from kschedctl.whatif.growth.placeholders import is_placeholder_task
 from kschedctl.whatif.growth.pools import grown_share, pools_of
-from kschedctl.whatif.growth.search import ClusterGrowth, GrowthSearch
+from kschedctl.whatif.growth.search import GrowthFigures, GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.growth.usable_nodes import UsableNodes
 from kschedctl.whatif.orders import Question
@@ -181,7 +181,7 @@ def _overview(
     return answer(prepared, simulated, lambda _: report)
 
 
-def _growth_after_node_loss(figures: ClusterGrowth[BlockedWorkload], losses: Iterable[PoolNodeLoss]) -> Growth | None:
+def _growth_after_node_loss(figures: GrowthFigures[BlockedWorkload], losses: Iterable[PoolNodeLoss]) -> Growth | None:
     if figures.today and any(loss.of_movable_pods.survives is False for loss in losses):
         return Growth(percent=None, estimated=False, limit=None)
     return growth_report(figures.after_node_loss) if figures.after_node_loss else None

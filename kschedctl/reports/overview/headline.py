@@ -20,6 +20,7 @@ from kschedctl.reports.overview.pool_wording import (
     resource_title,
     size_phrase,
 )
+from kschedctl.whatif.growth.pools import HIGH_SHARE
 
 _IDLE_SHARE: Final = 0.3
 
@@ -31,12 +32,13 @@ def overview_headline(report: CapacityOverview) -> str:
         lead = _lead_clause(report, leading_pool(report))
         return f"{lead}, and total {_trend_clause(report.since)} since {report.since.source}"
     if is_no:
-        return f"{_no_growth_clause(report)}, and {_loss_total(report)}"
+        return f"{_no_growth_clause(report)}, and {_loss_total(report, _exhausted_pool(report))}"
     if report.namespace and report.growth:
         return growth_clause(report, report.growth)
     if not names_fullest_pool(report):
         return f"{_idle_clause(report)}, and {_loss_total(report)}"
-    return f"{fullest_clause(report)}, and {_loss_total(report) if report.pools[1:] else loss_clause(report.pools[0])}"
+    pool = _fullest_pool(report)
+    return f"{fullest_clause(report)}, and {_loss_total(report, pool) if report.pools[1:] else loss_clause(pool)}"
 
 
 def names_fullest_pool(report: CapacityOverview) -> bool:
@@ -47,20 +49,30 @@ def names_fullest_pool(report: CapacityOverview) -> bool:
 
 def fullest_clause(report: CapacityOverview) -> str:
     """Name the pool with the largest requested share of any resource."""
-    pool = max(report.pools, key=lambda pool: pool.requested_share)
+    pool = _fullest_pool(report)
     title = pool_title(report, pool)
     if not (report.pools[1:] and pool.resources):
         return fullness_clause(pool, title)
-    return f"{title} is the fullest at {pool.requested_share:.0%} ({resource_title(pool.fullest)})"
+    text = f"{title} is the fullest at {pool.requested_share:.0%} ({resource_title(pool.fullest)})"
+    # An autoscaler packs its pools, so a high figure says little without the limit.
+    limit = pool.autoscaler_limit if pool.requested_share >= HIGH_SHARE else None
+    return f"{text} {size_phrase(limit)}" if limit else text
+
+
+def _fullest_pool(report: CapacityOverview) -> PoolOverview:
+    return max(report.pools, key=lambda pool: pool.requested_share)
+
+
+def _exhausted_pool(report: CapacityOverview) -> PoolOverview | None:
+    return next(filter(report.stops_growth, report.ranked_pools), None) if report.lacks_room_to_grow else None
 
 
 def _no_growth_clause(report: CapacityOverview) -> str:
     assert report.growth is not None
     assert report.growth.limit is not None
-    pool = report.ranked_pools[0]
     name = short_name(report.growth.limit.first.workload)
     is_rescued = any(fix.kinds == ["autoscale"] and fix.is_complete for fix in report.fixes)
-    if not (report.lacks_room_to_grow and report.stops_growth(pool)):
+    if (pool := _exhausted_pool(report)) is None:
         return f"{name} {'grows only on new nodes' if is_rescued else 'cannot grow'}"
     title = pool_title(report, pool)
     if limit := pool.autoscaler_limit:
@@ -71,13 +83,13 @@ def _no_growth_clause(report: CapacityOverview) -> str:
     return f"{title} {verb} too full for {'all workloads' if report.growing_workloads > 1 else name} to grow"
 
 
-def _loss_total(report: CapacityOverview) -> str:
-    """Count the pools with the worst result of a node loss."""
+def _loss_total(report: CapacityOverview, subject: PoolOverview | None = None) -> str:
+    """Count the pools with the worst result of a node loss. The sentence has already named its `subject`."""
 
     def counted(pools: list[PoolOverview], of_one: str, of_several: str = "") -> str:
         if pools[1:]:
             return f"{len(pools)} of {len(report.pools)} pools {of_several or of_one}"
-        return f"{lower_first(pool_title(report, pools[0]))} {of_one}"
+        return of_one if pools[0] is subject else f"{lower_first(pool_title(report, pools[0]))} {of_one}"
 
     if failing := [pool for pool in report.pools if pool.fails_node_loss]:
         return counted(failing, "cannot lose a node")

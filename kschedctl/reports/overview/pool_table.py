@@ -44,7 +44,7 @@ def pool_table(report: CapacityOverview) -> Table:
         table.add(Column(title), partial(_room, report))
         table.add(Column("node loss"), _node_loss)
     notes = [*pending_notes(report), *_notes(report)]
-    return Table(table.columns, table.rows, "pool", UNLIMITED, notes, min_rows=len(pools))
+    return Table(table.columns, table.rows, "pool", UNLIMITED, notes)
 
 
 def _limit(pool: PoolOverview) -> TonedCell:

@@ -113,7 +113,7 @@ class PoolGrowth(Struct, Generic[T], frozen=True):
     full: FullPool | None
 
 
-class ClusterGrowth(Struct, Generic[T], frozen=True):
+class GrowthFigures(Struct, Generic[T], frozen=True):
     """The growth of all workloads together.
 
     Attributes:
@@ -179,7 +179,7 @@ class GrowthSearch(Generic[T]):
         *,
         only_first_step: bool = False,
         estimates_pools: bool = False,
-    ) -> ClusterGrowth[T]:
+    ) -> GrowthFigures[T]:
         """Return the growth of all workloads, and by pool.
 
         The `surviving` pools are known to survive a node loss today. `check` gets the trials that may rest on
@@ -193,11 +193,11 @@ class GrowthSearch(Generic[T]):
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
         self._observer = observer
         if keys := harmed_workloads(settled):  # the changes do not fit even without growth
-            return ClusterGrowth(GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))))
+            return GrowthFigures(GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))))
         prepare_growth(self.simulator, self.workloads)
         self.simulator.api_state.template_daemon_pods = {}
         if not everything.workloads:
-            return ClusterGrowth()
+            return GrowthFigures()
         losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
         scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
@@ -235,7 +235,7 @@ class GrowthSearch(Generic[T]):
             by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
         least = min((overall, *safe.values()), key=lambda growth: growth.percent)
         least = replace(least, is_estimate=any(growth.is_estimate for growth in safe.values()))
-        return ClusterGrowth(overall, least if has_spare_nodes else None, by_pool)
+        return GrowthFigures(overall, least if has_spare_nodes else None, by_pool)
 
     def _confirm_with_losses(self, overall: GrowthRange[T], scopes: Iterable[_Scope]) -> dict[_Scope, GrowthRange[T]]:
         """Confirm each pool's growth with a node loss, but only up to the least that any pool has reached so far."""
@@ -349,8 +349,8 @@ class GrowthSearch(Generic[T]):
         fitting = known_to_fit
         failing = obstacle.percent if obstacle else estimate.percent + 1
         candidate = max(estimate.percent, fitting + 1)
-        step = _STEP
         is_cheap = self._cycles(scope, failing) <= _CYCLES_FOR_ORDERS and self._spare_cycles > 0
+        step = 1 if is_cheap else _STEP  # a cheap search approaches from above, where one order is enough to fail
         if not (is_cheap or is_required or estimate.percent <= fitting):
             return estimate
         # If an autoscaler's maximum ends the step that failed, the growth just below it is the likely answer.

@@ -40,7 +40,7 @@ def test_rollout_that_worsens_a_node_loss_does_not_make_the_bare_minimum_the_pla
 )
 def test_shortage_after_joint_growth_is_called_simulated(others, competes):
     case = Case("capacity", [m.node("a"), *app("web", *"aa", cpu=800), *others])
-    assert ("if all workloads grow" in screen(case)) is competes
+    assert ("for all workloads to grow" in screen(case)) is competes
 
 
 @pytest.mark.slow
