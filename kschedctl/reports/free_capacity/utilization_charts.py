@@ -28,6 +28,8 @@ def utilization_strips(
 def _resource_strip(resource: str, nodes: Sequence[NodeRoom]) -> UtilizationStrip:
     after = [share for node in nodes if node.is_open and (share := node.share(resource)) is not None]
     before = [share for node in nodes if (share := node.share_before(resource)) is not None]
+    if all(node.share(resource) == node.share_before(resource) for node in nodes):
+        before = after  # an unschedulable node is only in `before`, which would look like a change
     summary = free_capacity_summary(resource, nodes)
     return UtilizationStrip(resource, sorted(before, reverse=True), sorted(after, reverse=True), summary)
 

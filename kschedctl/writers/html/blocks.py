@@ -32,7 +32,7 @@ from kschedctl.writers.html.figures.fraction_bar import fraction_bar
 _MAX_NAMES_WIDTH: Final = 50
 _MAX_NODE_GROUPS: Final = 3
 _LAZY_LAYOUT_ROWS: Final = 200
-"""Longer tables scroll, and the browser defers their layout. A table of reasons never does."""
+"""Longer tables start folded, so that the browser need not lay them out. A table of reasons never does."""
 _MAX_POD_LIST_WIDTH: Final = 120
 _LONG_CELL_LENGTH: Final = 40
 """Cells with longer text keep a minimum width on narrow screens."""
@@ -134,12 +134,12 @@ def _render_table(table: Table) -> Markup:
 
 
 def _scrollable_table(
-    columns: Sequence[Column], body_rows: Sequence[Markup], *, sortable: bool = True, may_scroll: bool = True
+    columns: Sequence[Column], body_rows: Sequence[Markup], *, sortable: bool = True, may_fold: bool = True
 ) -> Markup:
     header_cells = [_column_header(column, sortable=sortable) for column in columns]
     table = element("table", element("thead", element("tr", *header_cells)), element("tbody", *body_rows))
     label = ", ".join(column.name for column in columns if column.name) or "table"
-    css_class = "scroll big" if may_scroll and len(body_rows) > _LAZY_LAYOUT_ROWS else "scroll"
+    css_class = "scroll big" if may_fold and len(body_rows) > _LAZY_LAYOUT_ROWS else "scroll"
     return element("div", table, class_=css_class, tabindex=0, role="group", aria_label=label)
 
 
@@ -204,7 +204,8 @@ def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) ->
         return element("span", joined_names, class_="whole")
     shown_name_count = max(1, joined_names.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
     first_names = f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
-    group_counts = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
+    groups = count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS)
+    group_counts = f"{len(node_names)} nodes {groups[0]}" if len(groups) == 1 else ", ".join(groups)
     return element("details", element("summary", group_counts or first_names, class_="whole"), joined_names)
 
 
@@ -227,7 +228,7 @@ def _render_reasons(reasons: ReasonsTable) -> Markup:
         ]
     # Sorting would separate reasons from the pods that they belong to.
     is_sortable = not any(group.pods_text for group in reasons.groups)
-    return _scrollable_table(columns, body_rows, sortable=is_sortable, may_scroll=False)
+    return _scrollable_table(columns, body_rows, sortable=is_sortable, may_fold=False)
 
 
 def _pod_list(group: ReasonsForPods) -> Markup:

@@ -41,11 +41,12 @@
     URL.revokeObjectURL(link.href);
   });
 
-  // Many systems hide scrollbars, so say when the summary cuts something off.
-  for (const frame of all(".capped .scroll").filter((frame) => frame.scrollHeight > frame.clientHeight + 1)) {
-    const button = Object.assign(document.createElement("button"), { className: "expand", textContent: "Show all" });
+  const isFolded = (frame) => all("tbody tr:last-child", frame).some((row) => getComputedStyle(row).display === "none");
+  for (const frame of all(".capped .scroll, .scroll.big").filter(isFolded)) {
+    const label = `Show all ${all("tbody tr", frame).length} rows`;
+    const button = Object.assign(document.createElement("button"), { className: "expand", textContent: label });
     button.addEventListener("click", () => {
-      button.textContent = frame.classList.toggle("expanded") ? "Show less" : "Show all";
+      button.textContent = frame.classList.toggle("expanded") ? "Show less" : label;
     });
     frame.after(button);
   }

@@ -15,6 +15,7 @@ import msgspec
 from kschedctl.objects.report_object import ReportObject
 from kschedctl.reports.layout.charts import NodeGrid
 from kschedctl.reports.layout.document import ReportDocument
+from kschedctl.reports.layout.informative_charts import informative_charts
 from kschedctl.reports.layout.output_media import OutputMedium
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article, quiet_article
@@ -52,7 +53,7 @@ def html_pieces(
             yield f"{quiet_article(document)}\n"
         else:
             shortened_document = with_short_node_names(document, OutputMedium.HTML)
-            charts = shortened_document.build_charts()
+            charts = informative_charts(shortened_document.build_charts())
             content = article(shortened_document, charts, with_node_ids=with_node_ids)
             if follows_index and document.title:
                 content = element("details", element("summary", f"Report on {document.title}"), content)

@@ -56,6 +56,9 @@ def test_page_is_accessible_offline_and_starts_with_its_summary(browser, page, v
         browser.open(url)
         assert browser.run("document.querySelectorAll('h1').length") >= 1
         assert browser.run("document.documentElement.scrollWidth") <= width
+        assert browser.run(
+            "[...document.querySelectorAll('.scroll')].every(f => f.scrollHeight <= f.clientHeight + 1)"
+        )
         assert accessibility_violations(browser) == []
         assert browser.faults == []
         assert browser.requests == [url]
@@ -80,6 +83,7 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
     pods = [pod(f"p{i}", cpu="1") for i in range(15)]
     for i, unschedulable_pod in enumerate(pods):
         unschedulable_pod["spec"]["nodeSelector"] = {f"label-{i}": "yes"}
+    pods.append(pod("fits", cpu="1"))  # pools that do not change get no chart
     (tmp_path / "nodes.json").write_text("\n".join(dumps(node(name, cpu="2")) for name in names))
     (tmp_path / "pods.json").write_text("\n".join(map(dumps, pods)))
     browser.show_as(*DESK, "light")

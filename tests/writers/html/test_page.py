@@ -313,7 +313,7 @@ def test_cause_and_fix_precede_the_charts():
     document = ReportDocument(
         Headline(Tone.NO, "verdict"),
         key_figures=[KeyFigure("number", "1")],
-        build_charts=lambda: [BarChart("chart", [])],
+        build_charts=lambda: [BarChart("chart", [Bar("bar", 1)])],
         diagnostic=Diagnostic(evidence=["blocker"], steps=[NextStep.untested("Fix")]),
         blocks=[
             ReasonsTable("b", [ReasonsForPods("", "", [], "reason")]),
