@@ -35,6 +35,7 @@ _GROUP_NAME_PATTERNS: Final = (
     ("machines", r"Machine(?:Set|Pool)/[^/]+/(.+)"),
     ("machine-deployment", r"MachineDeployment/[^/]+/(.+)"),
 )
+_GENERATED_FROM_POOL: Final = ("eks", "eksctl", "aks", "machines", "machine-deployment")
 _NODE_NAME_PATTERNS: Final = (
     ("(.*)0[0-9a-z]{5}", "learn.microsoft.com: Understand instance IDs for Azure Virtual Machine Scale Set VMs"),
     ("(.+)-[0-9a-f]{12,16}", "kubernetes/autoscaler: cloudprovider/hetzner/hetzner_node_group.go, newNodeName"),
@@ -48,6 +49,16 @@ def short_group_name(name: str) -> str:
     match name.split("/"):
         case [*_, "zones", zone, "instanceGroups" | "instanceGroupManagers", group]:
             return f"{zone}/{group}"
+    return name
+
+
+def pool_of_group(name: str) -> str:
+    """Return the pool from whose name a provider has generated a group's, or else the group's own name."""
+    if name.isalnum() or len(name) > _MAX_NAME_LENGTH:  # a plain word may start with a provider's prefix by chance
+        return name
+    for naming_scheme, pattern in _GROUP_NAME_PATTERNS:
+        if naming_scheme in _GENERATED_FROM_POOL and (match := re.fullmatch(pattern, name)):
+            return match[1]
     return name
 
 

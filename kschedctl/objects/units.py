@@ -95,6 +95,15 @@ def format_request(resource: str, amount: int, *others: int) -> list[str]:
     return format_distinct_amounts(resource, (amount, *others))
 
 
+def format_in_one_unit(resource: str, amounts: Sequence[int]) -> list[str]:
+    """Format the amounts of one table cell. Cpu takes the unit of the first, since `1 to 1500m` reads as 1m."""
+    if resource != "cpu" or max(map(abs, amounts)) >= _SCIENTIFIC_THRESHOLD:
+        return format_distinct_amounts(resource, amounts)
+    if amounts[0] % 1000:
+        return [f"{amount}m" if amount else "0" for amount in amounts]
+    return [f"{Decimal(amount) / 1000:f}" for amount in amounts]
+
+
 def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:
     """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
     amounts = (larger_amount, smaller_amount)

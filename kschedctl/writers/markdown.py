@@ -276,10 +276,10 @@ def _reasons(reasons: ReasonsTable) -> str:
             rows.append(["", "", f"**{escape_markdown(group.pods_text)}**"])
         if not group.rows:
             rows.append(["", "", escape_markdown(group.message)])
-        for row in group.rows[:_MAX_REASONS]:
+        for row in group.brief_rows[:_MAX_REASONS]:
             node_names = _render_node_names(NodeNames.from_names(row.nodes))
             rows.append([node_names, str(row.count), escape_markdown(". ".join(row.lines))])
-        if (omitted_count := len(group.rows) - _MAX_REASONS) > 0:
+        if (omitted_count := len(group.brief_rows) - _MAX_REASONS) > 0:
             rows.append([f"+{omitted_count}", "", ""])
     return _render_table(["Nodes", "Count", sentence_case(reasons.title)], rows, [False, True, False])
 

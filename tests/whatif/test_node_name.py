@@ -19,7 +19,7 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
     result = run([node("n0"), node("n1")], manifests=[release])
 
     assert nodes_of(result, "Deployment/web") == [None, *["n0"] * 8]
-    assert list(kubelet_rejections(result).values()) == ["OutOfcpu: Insufficient cpu: requests 500m, 0 of 4 free"]
+    assert list(kubelet_rejections(result).values()) == ["OutOfcpu: Insufficient cpu: requests 500m, 0 of 4000m free"]
     assert result.pending == []
 
 

@@ -13,9 +13,12 @@ from kschedctl.reports.blocked import short_title, title_of
 from kschedctl.reports.blocked_facts import NodeUnderWay, PodsInState, WorkloadFacts
 from kschedctl.reports.diagnostic.subject import Answer, short_name
 from kschedctl.reports.facts.nodes import filter_table, worded_rows
+from kschedctl.reports.facts.pools import group_title
 from kschedctl.reports.facts.records import FACT_ROW_LIMITS, clipped_message, records_table
 from kschedctl.reports.layout.document import Block, FilterTable, ReportDocument
-from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Row, Table, TableBuilder
+from kschedctl.reports.layout.node_names import LocatedNode
+from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Row, Table, TableBuilder, TonedCell
+from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -33,7 +36,7 @@ def with_fact_tables(
     def fact_tables(*, is_screen: bool) -> list[Block]:
         tables = [
             _evictions_table(answer.blocked),
-            _new_nodes_table(title_of(entry.workload), facts, answer, is_screen=is_screen),
+            _new_nodes_table(title_of(entry.workload), facts, answer, document.nodes, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
             records_table(records, evidence, is_screen=is_screen),
         ]
@@ -56,7 +59,7 @@ def with_refusals(document: ReportDocument, answer: Answer) -> ReportDocument:
     """Add why the autoscalers add no node to an overview, which has no other facts of single workloads."""
 
     def extended(blocks: Sequence[Block], *, is_screen: bool) -> Sequence[Block]:
-        table = _new_nodes_table("", WorkloadFacts(), answer, is_screen=is_screen)
+        table = _new_nodes_table("", WorkloadFacts(), answer, document.nodes, is_screen=is_screen)
         return [table, *blocks] if table.rows else blocks
 
     if document.screen_blocks is not None:
@@ -81,10 +84,12 @@ def _evictions_table(entries: Sequence[Blocked]) -> Table:
     return Table(columns, rows if has_several else [], "row", FACT_ROW_LIMITS)
 
 
-def _new_nodes_table(workload: str, facts: WorkloadFacts, answer: Answer, *, is_screen: bool) -> Table:
+def _new_nodes_table(
+    workload: str, facts: WorkloadFacts, answer: Answer, nodes: Sequence[LocatedNode], *, is_screen: bool
+) -> Table:
     """Tabulate the nodes under way, and each refusal by an autoscaler. Those for other workloads come last."""
     pairs = [(node.pool, _under_way_text(node)) for node in facts.under_way]
-    pairs += _refusals(workload, answer)
+    pairs += dict.fromkeys((group_title(group, nodes), text) for group, text in _refusals(workload, answer))
     rows = [
         Row([NodeNames.from_names(pools), clipped_message(text) if is_screen else text])
         for text, pools in group_pairs((text, pool) for pool, text in pairs).items()
@@ -133,7 +138,10 @@ def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
     table = TableBuilder(facts.pods if adds_facts or not is_screen else [])
     table.add(Column("pods now", CellKind.NAMES), lambda row: _names(row.pods, row.count, "pod"))
     table.add(Column("revision", CellKind.NAME), _revision_text, when=has_old_pods)
-    table.add(Column("state", CellKind.NAME), lambda row: row.state)
+    table.add(
+        Column("state", CellKind.NAME),
+        lambda row: TonedCell(row.state, Tone.PLAIN if row.state == "Ready" else Tone.MIXED),
+    )
     table.add(Column("nodes", CellKind.NAMES), lambda row: _names(row.nodes, row.node_count, "node"))
     table.add(
         Column("zones", CellKind.NAME),

@@ -11,7 +11,7 @@ from msgspec import Struct, field
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_request, format_resource_amount
+from kschedctl.objects.units import format_in_one_unit, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.wording.short_reasons import short_text
@@ -215,10 +215,11 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
         return f"{message_prefix} {request_text}, {'the node has' if node_count == 1 else 'these nodes have'} none"
     free_amounts = [max(detail.free or 0, 0) for detail in details]  # negative on an overcommitted node
     request_text, range_phrase = _request_and_range_texts(subject, requested_amount, free_amounts)
-    if max(free_amounts) == 0 and allocatable_amounts and 0 < min(allocatable_amounts) < max(allocatable_amounts):
-        return f"{message_prefix} {request_text}, none free ({range_text(subject, allocatable_amounts)} per node)"
     if max(free_amounts) == 0 and allocatable_amounts and min(allocatable_amounts) > 0:
-        return f"{message_prefix} {request_text}, 0 of {range_text(subject, allocatable_amounts)} free"
+        request_text, sizes = _request_and_range_texts(subject, requested_amount, allocatable_amounts)
+        if min(allocatable_amounts) < max(allocatable_amounts):
+            return f"{message_prefix} {request_text}, none free ({sizes} per node)"
+        return f"{message_prefix} {request_text}, 0 of {sizes} free"
     return f"{message_prefix} {request_text}, {range_phrase} free"
 
 
@@ -226,9 +227,9 @@ def _request_and_range_texts(subject: str, requested_amount: int, amounts: Seque
     """Format a request and a range with enough precision to distinguish them."""
     min_amount = min(amounts)
     max_amount = max(amounts)
-    request_text, max_text = format_request(subject, requested_amount, max_amount)
+    request_text, max_text = format_in_one_unit(subject, (requested_amount, max_amount))
     if format_resource_amount(subject, min_amount) != max_text:
-        request_text, min_text, max_text = format_request(subject, requested_amount, min_amount, max_amount)
+        request_text, min_text, max_text = format_in_one_unit(subject, (requested_amount, min_amount, max_amount))
         return request_text, min_text if min_amount == max_amount else f"{min_text} to {max_text}"
     return request_text, max_text
 

@@ -15,8 +15,11 @@ from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import WorkloadSummary
 from kschedctl.reports.wording.short_reasons import is_daemon_set_pin, short_text
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.own_nodes import marks_foreign_node
 
 _MAX_TAINTS: Final = 4
+_MAX_RULE_LENGTH: Final = 80
+_EXCLUDING_CODES: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 
 
 def rejecting_nodes(
@@ -59,18 +62,32 @@ def filter_table(title: str, rows: Sequence[RejectingNodes], workload: str = "")
 def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
     """Yield the rows in words. A screen gives a long reason in full only once, and lists only the keys of taints."""
     stated = set[str]()
+    has_nodes_left = any(row.standing == "own" and not _excluding_rules(row) for row in rows)
     for row in rows:
+        rules = _excluding_rules(row) if has_nodes_left and row.standing != "own" else []
         lines = [reason.text for reason in row.reasons]
         if row.standing == "reserved":
             opening = ["Each has at least one of these reasons"] if lines[1:] and row.count > 1 else []
-            yield NodesRow(row.nodes, [*opening, *lines], row.count, [_reservation(row.reasons)])
+            yield NodesRow(row.nodes, [*opening, *lines], row.count, [_reservation(row.reasons)], ruled_out_by=rules)
             continue
         short_lines = [_repeated(each) if each.text in stated else each.text for each in row.reasons]
-        stated.update(lines)
+        stated.update(() if rules else lines)
         location = []
         if row.zones and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in row.reasons):
             location = [f"{'These nodes are' if row.count > 1 else 'The node is'} in {format_names(row.zones)}"]
-        yield NodesRow(row.nodes, [*lines, *location], row.count, [*dict.fromkeys(short_lines), *location])
+        screen_lines = [*dict.fromkeys(short_lines), *location]
+        yield NodesRow(row.nodes, [*lines, *location], row.count, screen_lines, row.standing == "own", rules)
+
+
+def _excluding_rules(row: RejectingNodes) -> list[str]:
+    """Name the selectors and lasting taints among a row's reasons."""
+    if row.standing == "reserved":
+        return [_reservation(row.reasons)]
+    return [
+        reason.text if len(reason.text) <= _MAX_RULE_LENGTH else short_text(reason.text, reason.cause)
+        for reason in row.reasons
+        if reason.cause.code in _EXCLUDING_CODES and marks_foreign_node(reason.cause)
+    ]
 
 
 def _repeated(reason: ComparedReason) -> str:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
+from kschedctl.objects.phrases import lower_first
 from kschedctl.reports.layout.diagnostic import Diagnostic
 from kschedctl.reports.layout.node_names import LocatedNode
 from kschedctl.reports.layout.output_media import (
@@ -25,6 +26,8 @@ from kschedctl.reports.layout.tone import Tone
 if TYPE_CHECKING:
     from kschedctl.reports.layout.charts import Chart
     from kschedctl.scheduler.framework.registry import Registry
+
+_MAX_RULES: Final = 3
 
 SETTING_LABEL: Final = "setting"
 CHANGED_LABEL: Final = "changed"
@@ -94,6 +97,10 @@ class NodesRow(Struct, frozen=True):
     count: int
     screen_lines: Sequence[str] = ()
     """Shorter lines for the default terminal view, if there are any."""
+    is_own: bool = False
+    """Whether the pod belongs on these nodes, so that their reasons need attention."""
+    ruled_out_by: Sequence[str] = ()
+    """The selectors and taints that keep the pod off these nodes anyway. Empty if it has no other nodes."""
 
 
 class ReasonsForPods(Struct, frozen=True):
@@ -118,6 +125,19 @@ class ReasonsForPods(Struct, frozen=True):
             each if isinstance(each, NodesRow) else NodesRow(each.nodes, [each.text], len(each.nodes))
             for each in self.reasons
         ]
+
+    @property
+    def brief_rows(self) -> list[NodesRow]:
+        """The rows, with a single last one for all nodes that are ruled out anyway."""
+        rows = self.rows
+        ruled_out = [row for row in rows if row.ruled_out_by]
+        if ruled_out[1:] or any((row.screen_lines or row.lines)[1:] for row in ruled_out):
+            rules = list(dict.fromkeys(rule for row in ruled_out for rule in row.ruled_out_by))
+            nodes = [node for row in ruled_out for node in row.nodes]
+            first, *others = rules[:_MAX_RULES] + ["another selector or taint"] * (len(rules) > _MAX_RULES)
+            text = "; or ".join([first, *map(lower_first, others)])
+            ruled_out = [NodesRow(nodes, [text], sum(row.count for row in ruled_out), ruled_out_by=rules)]
+        return [*(row for row in rows if not row.ruled_out_by), *ruled_out]
 
 
 class ReasonsTable(Struct, frozen=True):

@@ -9,7 +9,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.objects.pod_requests import is_extended_resource
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import format_in_one_unit
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -304,7 +304,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             if not is_insufficient:
                 continue
             amounts = (request.amount, abs(free), total)
-            request_text, free_text, total_text = format_distinct_amounts(request.name, amounts)
+            request_text, free_text, total_text = format_in_one_unit(request.name, amounts)
             reason = f"Insufficient {request.name}"
             text = f"{reason}: requests {request_text}, {free_text} of {total_text} free"
             if free < 0:

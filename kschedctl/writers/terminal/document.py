@@ -313,12 +313,12 @@ def _checklist(block: Checklist) -> Iterator[RenderableType]:
     indent = _INDENT if block.headline.text else 0
     if block.headline.text:
         description = ("  " + safe_text(block.description), "dim")
-        yield Text.assemble(mark, " ", (safe_text(block.headline.text), "bold"), description)
+        yield _Indented(Text.assemble((safe_text(block.headline.text), "bold"), description), _INDENT, *mark)
     if block.outcome:
         yield _indented(WrappedText(safe_text(block.outcome)), indent)
     for check in block.checks:
-        mark = _MARKS[Tone.YES if check.passed else Tone.NO]
-        yield _indented(Text.assemble(mark, " ", safe_text(check.text)), indent)
+        sign, style = _MARKS[Tone.YES if check.passed else Tone.NO]
+        yield _indented(_Indented(WrappedText(safe_text(check.text)), _INDENT, sign, style), indent)
         for finding, source_location in check.findings:
             yield _indented(WrappedText(safe_text(finding)), indent + 2 * _INDENT)
             if source_location:
@@ -370,16 +370,19 @@ def _fact_lines(fact: Fact, medium: OutputMedium) -> Iterator[str]:
 class _Indented:
     """Indents a part, with an optional label in the margin. Unlike rich's Padding, it does not crop long lines."""
 
-    def __init__(self, renderable: RenderableType, indent_width: int, label: str = "") -> None:
+    def __init__(
+        self, renderable: RenderableType, indent_width: int, label: str = "", label_style: str = "dim"
+    ) -> None:
         self._renderable = renderable
         self._indent_width = indent_width
         self._label = label
+        self._label_style = Style.parse(label_style)
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         narrowed_options = options.update(width=max(1, options.max_width - self._indent_width))
         label = self._label
         for line in Segment.split_lines(console.render(self._renderable, narrowed_options)):
-            yield Segment(set_cell_size(label, self._indent_width), Style(dim=True) if label else None)
+            yield Segment(set_cell_size(label, self._indent_width), self._label_style if label else None)
             label = ""
             yield from line
             yield Segment.line()

@@ -36,15 +36,21 @@ def render_reasons(reasons: ReasonsTable, display: DisplayOptions, medium: Outpu
         if group.pods_text:
             fits = is_wide or len(group.pods_text) <= display.width
             parts.append(WrappedText(safe_text(group.pods_text if fits else group.short_pods_text), "bold"))
-        rows = group.rows if is_wide or len(group.rows) == max_rows + 1 else group.rows[:max_rows]
+        all_rows = group.rows if is_wide else group.brief_rows
+        rows = all_rows if is_wide else _first_rows(all_rows, max_rows)
         parts.append(
             _table(reasons, rows, display, is_wide=is_wide) if rows else WrappedText(safe_text(group.message))
         )
-        if omitted_rows := len(group.reasons) - len(rows):
+        if omitted_rows := len(all_rows) - len(rows):
             parts.append(Text(omitted_note(omitted_rows, "row"), "dim"))
     if omitted_groups := len(reasons.groups) - len(groups):
         parts.append(Text(omitted_note(omitted_groups, "group"), "dim"))
     return Group(*parts)
+
+
+def _first_rows(rows: Sequence[NodesRow], max_rows: int) -> Sequence[NodesRow]:
+    """One more row takes no more space than the count of the rest. That of the ruled-out nodes displaces none."""
+    return rows if sum(not row.ruled_out_by for row in rows) <= max_rows + 1 else rows[:max_rows]
 
 
 def _table(reasons: ReasonsTable, rows: Sequence[NodesRow], display: DisplayOptions, *, is_wide: bool) -> Text:
@@ -61,7 +67,10 @@ def _table(reasons: ReasonsTable, rows: Sequence[NodesRow], display: DisplayOpti
     names = node_cells(entries, max_width, display, wide=is_wide)
     cells = [summary or (listed,) for summary, listed in zip(summaries, names, strict=True)]
     width = min(max_width, max(len("NODES"), *(len(line) for lines in cells for line in lines)))
-    text_column = TextColumn(title, max(display.width - GAP - width, _MIN_WIDTH), texts, hanging_indent=_INDENT)
+    styles = ["yellow" if row.is_own else "" for row in rows]
+    text_column = TextColumn(
+        title, max(display.width - GAP - width, _MIN_WIDTH), texts, styles=styles, hanging_indent=_INDENT
+    )
     return render_columns([TextColumn("NODES", width, cells), text_column])
 
 
@@ -76,6 +85,8 @@ def _summary(row: NodesRow, reasons: ReasonsTable, max_width: int) -> tuple[str,
     lines = count_by_pool_or_zone(row.nodes, reasons.nodes, _MAX_NODE_LINES)
     if len(lines) == 1:
         return (safe_text(f"{row.count:,} {lines[0]}"),)
+    if row.ruled_out_by and row.count > 2 * _MAX_NODE_LINES:
+        return (plural(row.count, "other node"),)
     if not lines or row.count <= 2 * _MAX_NODE_LINES:
         return ()
     return (*(safe_text(f"{line},") for line in lines[:-1]), safe_text(lines[-1]))  # The commas hold the row together.

@@ -80,6 +80,7 @@ class ScaleDownBlocker(Struct, frozen=True):
         condition: When it applies. Empty if it lasts until someone changes the cluster.
         pods: The pods involved, as `namespace/name`.
         is_preference: Whether the constraint is a preference that the autoscaler takes as a rule.
+        title: A shorter form of `subject` for the message, if there is one.
     """
 
     code: BlockerCode
@@ -90,12 +91,13 @@ class ScaleDownBlocker(Struct, frozen=True):
     condition: str = ""
     pods: tuple[str, ...] = ()
     is_preference: bool = False
+    title: str = ""
 
     @property
     def message(self) -> str:
         """The reason in words, without the pods."""
         blocker_text = _MESSAGE_TEMPLATES[self.code].format(
-            subject=self.subject,
+            subject=self.title or self.subject,
             cause=self.subject and f": {self.subject}",
             origin=self.subject and f" that {self.subject} adds",
             field=self.field,

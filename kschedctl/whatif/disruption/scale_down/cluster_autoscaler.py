@@ -26,6 +26,7 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_group_members import pool_of_group
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.units import amount_phrase, format_resource_amount
@@ -151,7 +152,14 @@ class ClusterAutoscalerRules:
             if group_size <= group.min_size:
                 subject = f"node group {group.name}"
                 minimum_text = plural(group.min_size, "node")
-                yield ScaleDownBlocker(BlockerCode.MINIMUM_SIZE, subject, "minSize", str(group_size), minimum_text)
+                yield ScaleDownBlocker(
+                    BlockerCode.MINIMUM_SIZE,
+                    subject,
+                    "minSize",
+                    str(group_size),
+                    minimum_text,
+                    title=f"node group {pool_of_group(group.name)}",
+                )
         for limit in self._minimum_cluster_limits:
             removed_nodes = filter(None, (self._api_state.find(Node, name) for name in removed_node_names))
             remaining_total = limit.used - sum(map(limit.node_amount, removed_nodes))
