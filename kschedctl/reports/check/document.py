@@ -44,7 +44,7 @@ def documents(reports: Iterable[Check], context: DocumentContext) -> Iterator[Re
             header_line=header_line(report, context.now),
             changes=report.cluster.changes,
             build_charts=partial(_pool_charts, report),
-            key_figures=list(overview.key_figures(report, rows)),
+            key_figures=list(overview.key_figures(report)),
             blocks=list(_blocks(report)),
             screen_blocks=list(_screen_blocks(report)),
         )

@@ -1,4 +1,4 @@
-"""The total, the table and the key figures of `check`. All count the same rows."""
+"""The total, the table and the key figures of `check`."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ from kschedctl.reports.layout.tone import Tone
 from kschedctl.whatif.risks.effects import DisruptionKind
 
 _MAX_CLAUSES: Final = 2
+_MAX_NAMED_ROW: Final = 12
+"""Among more victims of timing, the name of the first says nothing."""
 _NAMES_WIDTH: Final = 24
 """With more, the causes would wrap at 80 columns."""
 
@@ -28,11 +30,12 @@ _NAMES_WIDTH: Final = 24
 def total(report: Check, rows: Sequence[RiskRow]) -> str:
     """Count what is stuck now, and what has the most urgent effects."""
     by_effect = _by_effect(rows)[:_MAX_CLAUSES]
-    clauses = []
+    clauses: list[str] = []
     for same in by_effect:
         count = _workload_count(same)
         subject = str(count) if clauses else f"{count} of {plural(len(report.workloads), 'workload')}"
-        clauses.append(f"{subject} {sentences.predicate(same[0].first, count)}{_occasion(same)}")
+        occasion = "" if clauses and _occasion(same) == _occasion(by_effect[0]) else _occasion(same)
+        clauses.append(f"{subject} {sentences.predicate(same[0].first, count)}{occasion}")
     last = by_effect[-1][0].first
     if clauses[1:] and _lacks_spare_node(last) and not last.fails(report.fail_on):
         pools = {row.first.pool for row in rows if _lacks_spare_node(row.first)}
@@ -61,16 +64,17 @@ def _lacks_spare_node(risk: WorkloadRisk) -> bool:
 
 def risk_table(report: Check, rows: Sequence[RiskRow], min_names: int = 1) -> Table:
     """Lay out the rows."""
-
-    def table_row(row: RiskRow) -> Row:
-        names = [short_name(risk.workload) for risk in row.risks]
-        fitting = sum(width <= _NAMES_WIDTH for width in accumulate(len(f"{name}, ") for name in names))
-        max_names = max(fitting, min_names)
-        more = f" +{len(names) - max_names}" if names[max_names:] else ""
-        return Row([row.event, effect_cell(report, row.first), ", ".join(names[:max_names]) + more, row.cause])
-
     columns = [Column("event", CellKind.NAME), Column("effect", CellKind.NAME), Column("workloads"), Column("cause")]
-    return Table(columns, list(map(table_row, rows)), "row", UNLIMITED)
+    cells = ([row.event, effect_cell(report, row.first), _names(row, min_names), row.cause] for row in rows)
+    return Table(columns, list(map(Row, cells)), "row", UNLIMITED)
+
+
+def _names(row: RiskRow, min_names: int) -> str:
+    names = [short_name(risk.workload) for risk in row.risks]
+    if len(names) > _MAX_NAMED_ROW and min_names == 1 and row.first.likelihood != "certain":
+        return plural(len(names), "workload")
+    count = max(sum(width <= _NAMES_WIDTH for width in accumulate(len(f"{name}, ") for name in names)), min_names)
+    return ", ".join(names[:count]) + (f" +{len(names) - count}" if names[count:] else "")
 
 
 def effect_cell(report: Check, risk: WorkloadRisk) -> TonedCell:
@@ -89,6 +93,8 @@ def explanations(report: Check, rows: Sequence[RiskRow]) -> Iterator[str]:
         yield f"Timing decides which pods stay pending, and may affect {plural(omitted, 'more workload')}."
     elif any(row.first.likelihood != "certain" for row in rows):
         yield "Timing decides which pods stay pending."
+    if down := sentences.worst_by_workload(report.down_by_design):
+        yield f"The table omits {plural(len(down), 'workload')} that would stay down by design."
 
 
 def closer_look(report: Check, rows: Sequence[RiskRow]) -> CloserLook | None:
@@ -99,10 +105,12 @@ def closer_look(report: Check, rows: Sequence[RiskRow]) -> CloserLook | None:
     return CloserLook(f"kschedctl check -n {shlex.quote(namespace)}", "For one namespace")
 
 
-def key_figures(report: Check, rows: Sequence[RiskRow]) -> Iterator[KeyFigure]:
-    """Count the workloads, and those with each effect."""
+def key_figures(report: Check) -> Iterator[KeyFigure]:
+    """Count the workloads, and those that are stuck or at risk."""
     yield KeyFigure("Workloads", str(len(report.workloads)))
-    for same in _by_effect(rows):
-        yield KeyFigure(same[0].effect.capitalize(), str(_workload_count(same)), _tone(report, same[0].first))
+    at_risk = sentences.worst_by_workload(risk for risk in report.risks if risk.is_open)
+    for same in grouped(at_risk, lambda risk: risk.event is DisruptionKind.NOW):
+        label = "Stuck now" if same[0].event is DisruptionKind.NOW else "At risk"
+        yield KeyFigure(label, str(len(same)), _tone(report, same[0]))
     if down := sentences.worst_by_workload(report.down_by_design):
         yield KeyFigure("Down by design", str(len(down)), Tone.MIXED)

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.cause_settings import with_evidence
 from kschedctl.reports.check import overview, sentences
@@ -21,7 +22,7 @@ from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
-from kschedctl.reports.model import Blocked, BlockedCause
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.wording.sentences import join_names
 
 _NAMED_OUTAGES: Final = 6
@@ -39,8 +40,10 @@ def with_risks(
     """Lead with the only cause, or else with a total and a table, even if all is too mild to fail the check."""
     subject = _subject(report, rows)
     answer = Answer.of(report, [])
+    if not rows and report.down_by_design:
+        return _with_outages_by_design(document, subject, report, context)
     if not rows:
-        return with_diagnostic(document, _with_outages_by_design(subject, report), answer, context)
+        return with_diagnostic(document, subject, answer, context)
     if is_one_problem(report):
         return with_diagnostic(document, *_one_problem(subject, answer, report), context)
     listed = [risk for row in rows for risk in row.risks]
@@ -72,15 +75,29 @@ def _subject(report: Check, rows: Sequence[RiskRow]) -> ScreenSubject:
     )
 
 
-def _with_outages_by_design(subject: ScreenSubject, report: Check) -> ScreenSubject:
-    if not (rows := by_design_rows(report)):
-        return subject
-    return replace(
+def _with_outages_by_design(
+    document: ReportDocument, subject: ScreenSubject, report: Check, context: DocumentContext
+) -> ReportDocument:
+    """List the workloads that would stay down although the check passes. Plain notes on others become details."""
+    subject = replace(
         subject,
         evidence=["This follows from how each workload is built, so it does not fail the check."],
-        overview=OverviewForm(table=overview.risk_table(report, rows, _NAMED_OUTAGES)),
+        overview=OverviewForm(table=overview.risk_table(report, by_design_rows(report), _NAMED_OUTAGES)),
         is_qualified=True,
     )
+    answer = Answer.of(report, [])
+    down = {risk.workload for risk in report.down_by_design}
+    asides = [note for note in answer.caveats if _is_plain_note(note) and not down.issuperset(note.objects or [None])]
+    answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat not in asides])
+    document = with_diagnostic(document, subject, answer, context)
+    assert document.diagnostic is not None
+    details = [*(("note", note.message) for note in asides), *document.diagnostic.details]
+    return replace(document, diagnostic=replace(document.diagnostic, details=details))
+
+
+def _is_plain_note(caveat: Caveat) -> bool:
+    needs_attention = caveat.may_change_answer or caveat.summary or caveat.next_step
+    return caveat.prominence is Prominence.NORMAL and not needs_attention
 
 
 def _one_problem(subject: ScreenSubject, answer: Answer, report: Check) -> tuple[ScreenSubject, Answer]:
@@ -110,15 +127,18 @@ def _overview(
         form,
         listed=[entry.workload for entry in served.blocked],
         step_for=served.blocked[0],
-        step_scope=_step_scope(first, served.fixes),
+        step_scope=_step_scope(report, first, served.fixes),
     )
     subject = replace(subject, state=partial(_state, risks), overview=form)
     answer = replace(answer, blocked=served.blocked, fixes=served.fixes)
     return subject, _without_summaries(answer) if report.verdict == "yes" else answer
 
 
-def _step_scope(risk: WorkloadRisk, fixes: Sequence[FixReport]) -> str:
-    """Name the first row's workload, because "this cause" could be any row."""
+def _step_scope(report: Check, risk: WorkloadRisk, fixes: Sequence[FixReport]) -> str:
+    """Name the first row's pool or workload, because "this cause" could be any row."""
+    in_pool = (other for other in report.risks if (other.event, other.pool) == (risk.event, risk.pool))
+    if risk.pool and all(other.group == risk.group for other in in_pool if other.is_open):
+        return f"a {sentences.DISRUPTION_LABELS[risk.event]} in pool {risk.pool}"
     helped = fixes[0].helps if fixes else ()
     if risk.workload not in helped:
         return ""

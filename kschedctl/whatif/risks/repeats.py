@@ -70,6 +70,7 @@ class RepeatLimits(Generic[T]):
         self.asked = asked
         self._running = running
         self.fail_on = fail_on
+        self._severe_rank = (fail_on or RiskEffect.STUCK).rank
         self._is_open = is_open
         self._on_spending = on_spending
         self._budget = OrderBudget(asked)
@@ -121,7 +122,25 @@ class RepeatLimits(Generic[T]):
             return False
         if not contest.is_shortage_proven:
             return True
-        return len(result.tasks) < _MIN_PODS_FOR_ESTIMATE and self._may_fail_by_shortage(disruption, contest)
+        is_small = len(result.tasks) < _MIN_PODS_FOR_ESTIMATE
+        return is_small and (
+            self._may_fail_by_shortage(disruption, contest) or self._has_other_victims(disruption, contest)
+        )
+
+    def _has_other_victims(self, disruption: Disruption, contest: Contest) -> bool:
+        """Return whether a workload could fail in a way that the shortage does not imply.
+
+        That matters even after a failure, because the report may become a baseline that has to know this risk.
+        """
+
+        def is_severe(running: int) -> bool:
+            return effect_of(disruption.kind, running).rank <= self._severe_rank
+
+        implied = {
+            key for key, stake in contest.stakes.items() if stake.fewest < stake.wanted and is_severe(stake.fewest)
+        }
+        fewest = contest.fewest_running
+        return any(key in self._running and is_severe(fewest[key]) for key in fewest.keys() - implied)
 
     def _may_fail_in_other_orders(self, disruption: Disruption, contest: Contest) -> bool:
         """Return whether only other orders can tell if a trial passes."""
