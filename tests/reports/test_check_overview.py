@@ -107,9 +107,11 @@ def test_stuck_workloads_share_the_last_row(tmp_path):
 
 @pytest.mark.slow
 def test_outage_after_a_zone_loss_is_diagnosed_at_any_limit(tmp_path, monkeypatch):
-    cluster = [*nodes(), *running(m.stateful_set("db", 2, m.pod_spec(100), zonal=True), "a1", "a2")]
+    lone = running(m.stateful_set("cache", 1, m.pod_spec(100), zonal=True), "a1")
+    cluster = [*nodes(), *lone, *running(m.stateful_set("db", 2, m.pod_spec(100), zonal=True), "b1", "b2")]
     (expected,) = checked(tmp_path, *cluster).failing
     monkeypatch.setattr("kschedctl.operations.shared.diagnosis.risk_causes._MAX_DIAGNOSES", 0)
+    monkeypatch.setattr("kschedctl.reports.simulate.pending_inspection._MAX_PODS_READ", 1)
 
     assert checked(tmp_path, *cluster).failing == [expected]
 

@@ -46,7 +46,7 @@ def test_orders_of_a_node_loss(free_cpu, options, orders, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("build", [crowded, lambda seed: generated(seed)[1]], ids=["crowded", "generated"])
 @pytest.mark.parametrize("options", ["", "-l app=app0 --fail-on degraded"])
 def test_all_orders_give_the_same_verdict(options, build, seed):

@@ -77,6 +77,7 @@ class Diagnoser:
         self.refusals = refusals
         self.caveats = list[Caveat]()
         self._inspector = Inspector(keep_node_results=bool(cluster.gaps))
+        self._urgent_inspector = Inspector(keep_node_results=bool(cluster.gaps))  # each has a limit on its work
         self._diagnoses = diagnoses
         self._diagnoses_left = _MAX_DIAGNOSES * diagnoses
         self._entries: dict[Hashable, BlockedWorkload | None] = {}
@@ -122,11 +123,12 @@ class Diagnoser:
 
     def inspect(self, result: SimulationResult, pods: Sequence[TrackedPod], *, is_urgent: bool = False) -> None:
         """Record why some pods are unschedulable at the end of a trial."""
+        inspector = self._urgent_inspector if is_urgent else self._inspector
         result.simulator.explain(pods)
         for pod in pods:
             if pod.pending and pod.outcome is Outcome.UNSCHEDULABLE and pod.record is not None:
                 decision = result.session.scheduler.decide(pod.record, result.session.cluster)
-                pod.inspected = None if decision.outcome is Outcome.SCHEDULED else self._inspector.inspect(decision)
+                pod.inspected = None if decision.outcome is Outcome.SCHEDULED else inspector.inspect(decision)
         if pods and (is_urgent or self._diagnoses_left > 0):
             self._diagnoses_left -= len(pods)
             add_causes(result, self._cluster)
