@@ -67,6 +67,9 @@ class SlackMeter:
             self._domain_keys[pod_class.index] = _topology_constraints(pod_class)
         labels = nodes.objects[row].metadata.labels
         domain = [labels.get(key) for key in self._domain_keys[pod_class.index][0]]
+        for key in self._domain_keys[pod_class.index][0]:  # another order may leave it no other domain
+            codes = nodes.column(key).codes
+            feasible = feasible[codes[feasible] == codes[row]]
         # Of equivalent pods in one domain, the last has the fewest nodes left.
         sample = feasible[:: _sample_step(len(feasible))].copy()
         self._placements[pod_class.index, *domain] = pod_class, row, sample
@@ -81,7 +84,7 @@ class SlackMeter:
             self.slack = 0
             return
         self._classes.update(pod_class.index for pod_class, _, _ in placements)
-        candidates = [self._candidates(cluster, *placement) for placement in placements]
+        candidates = [np.append(row, sample[sample != row]) for _, row, sample in placements]
         counts = [len(candidate_rows) for candidate_rows in candidates]
         rows = np.concatenate(candidates)
         starts = np.cumsum([0, *counts[:-1]])
@@ -97,15 +100,6 @@ class SlackMeter:
         is_exclusive = np.repeat([self._domain_keys[index][1] for index in class_indexes], counts)
         pods_to_fill[is_exclusive] = np.minimum(pods_to_fill[is_exclusive], 1)
         self.slack = min(self.slack, int(np.add.reduceat(pods_to_fill, starts).min()))
-
-    def _candidates(self, cluster: ClusterState, pod_class: PodClass, row: int, sample: Ints) -> Ints:
-        """Return the pod's node, then the others in its domains. Another order may leave it no other domain."""
-        nodes = cluster.nodes.objects
-        other_rows = [other for other in sample.tolist() if other != row]
-        for key in self._domain_keys[pod_class.index][0]:
-            value = nodes[row].metadata.labels.get(key)
-            other_rows = [other for other in other_rows if nodes[other].metadata.labels.get(key) == value]
-        return np.array([row, *other_rows])
 
 
 def _sample_step(node_count: int) -> int:

@@ -39,9 +39,9 @@ def test_no_skipped_success_fails_in_another_order(sample_size):
     assert can_fail <= repeated
 
 
-@pytest.mark.parametrize("node_count", [204, 282])
+@pytest.mark.parametrize("node_count", [60, 204, 282])
 def test_slack_is_sampled_in_every_zone(node_count):
-    """Every ninth or twelfth node would be in the first zone."""
+    """Every third, ninth or twelfth node would be in the first zone."""
     cluster = [m.node(f"n{i:03}", "abc"[i % 3], 1100 if i == 1 else 1000) for i in range(node_count)]
     release = m.deployment("web", 1, m.pod_spec(600, **m.zone_spread("web")))
     spec = SimulationSpec(objects(release), measures_slack=True)
