@@ -172,8 +172,12 @@ class InFlightLoop(SchedulerLoop):
         informer.sync()
         new_pods = list(self._new_pods()) if informer.pod_creation.schedulable else []
         is_one_by_one = bool(self._arriving_pods) or any(starmap(self._may_overtake, new_pods))
+        # A lone pod reaches an idle scheduler at once in every order. Reading the seed would count as a race.
+        has_rivals = is_one_by_one and (
+            len(new_pods) > 1 or bool(self._arriving_pods) or self._run.queue.has_ready_pod
+        )
         for tracked_pod, pod_record in new_pods:
-            if is_one_by_one and not tracked_pod.was_pending and api_state.order.seed:
+            if has_rivals and not tracked_pod.was_pending and api_state.order.seed:
                 self._arriving_pods.append((tracked_pod, pod_record))
             else:
                 self._run.add(pod_record)
