@@ -77,6 +77,8 @@ class Diagnoser:
         self.refusals = refusals
         self.caveats = list[Caveat]()
         self._inspector = Inspector(keep_node_results=bool(cluster.gaps))
+        self._urgent_inspector = Inspector(keep_node_results=bool(cluster.gaps))  # each has a limit on its work
+        self._diagnoses = diagnoses
         self._diagnoses_left = _MAX_DIAGNOSES * diagnoses
         self._entries: dict[Hashable, BlockedWorkload | None] = {}
         self.cycles: dict[Disruption, int] = {}
@@ -104,25 +106,30 @@ class Diagnoser:
             for key in keys
         }
         new_keys = [key for key in keys if signatures[key] not in self._entries]
-        self.inspect(result, [pods[key][0] for key in new_keys if key in pods])
-        unevaluated = self._unevaluated(result) if new_keys else ()
-        for key in new_keys:
-            is_judged = not any(pod.name in unevaluated for pod in pods.get(key, ()))
-            self.unevaluated.update(() if is_judged else [key])
-            self._entries[signatures[key]] = self._entry(key, pods.get(key, ()), result) if is_judged else None
+        # These lead the report, so the many lone replicas of a lost zone must not use up their diagnoses.
+        is_zone = self._diagnoses and disruption.kind is DisruptionKind.ZONE_LOSS
+        all_down = [key for key in new_keys if is_zone and pods.get(key, ())[1:] and _is_down(key, result)]
+        for batch in filter(None, (all_down, [key for key in new_keys if key not in all_down])):
+            self.inspect(result, [pods[key][0] for key in batch if key in pods], is_urgent=batch is all_down)
+            unevaluated = self._unevaluated(result)
+            for key in batch:
+                is_judged = not any(pod.name in unevaluated for pod in pods.get(key, ()))
+                self.unevaluated.update(() if is_judged else [key])
+                self._entries[signatures[key]] = self._entry(key, pods.get(key, ()), result) if is_judged else None
         entries = (
             evictions[key] if key in evictions and key not in pods else self._entries[signatures[key]] for key in keys
         )
         return {entry.workload: entry for entry in entries if entry is not None}
 
-    def inspect(self, result: SimulationResult, pods: Sequence[TrackedPod]) -> None:
+    def inspect(self, result: SimulationResult, pods: Sequence[TrackedPod], *, is_urgent: bool = False) -> None:
         """Record why some pods are unschedulable at the end of a trial."""
+        inspector = self._urgent_inspector if is_urgent else self._inspector
         result.simulator.explain(pods)
         for pod in pods:
             if pod.pending and pod.outcome is Outcome.UNSCHEDULABLE and pod.record is not None:
                 decision = result.session.scheduler.decide(pod.record, result.session.cluster)
-                pod.inspected = None if decision.outcome is Outcome.SCHEDULED else self._inspector.inspect(decision)
-        if pods and self._diagnoses_left > 0:
+                pod.inspected = None if decision.outcome is Outcome.SCHEDULED else inspector.inspect(decision)
+        if pods and (is_urgent or self._diagnoses_left > 0):
             self._diagnoses_left -= len(pods)
             add_causes(result, self._cluster)
 
@@ -170,6 +177,10 @@ def blocked_by_growth(
     for key in (key for key in keys if key in unscaled):
         entries[key] = cause_of_reason(replace(unscaled[key], text=unscaled[key].message), key).entry()
     return [replace(entry, during="growth") for entry in entries.values()]
+
+
+def _is_down(key: WorkloadKey, result: SimulationResult) -> bool:
+    return not any(map(result.api_state.is_available, result.api_state.descendant_pods(key)))
 
 
 def _unreachable_host(reason: BlockReason, store: Store) -> str:
