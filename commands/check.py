@@ -122,6 +122,7 @@ def check(
         baseline=None if baseline is None else _read_baseline(baseline),
         fail_mode=changes.fail_mode or FailMode.GONE,
         is_fail_mode_assumed=changes.fail_mode is None,
+        only_first_step=report.output is Format.TABLE and not save_fix,
     )
 
     def run(options: SchedulerOptions, observer: Observer) -> Check:
@@ -152,6 +153,7 @@ def check(
         from kschedctl.writers.prometheus import client
 
         client()  # before the slow check
+    if report.output in (Format.PROMETHEUS, Format.NAME):  # these show no fix
         scheduler = replace(scheduler, no_fixes=not save_fix)
     with progress_observer(report) as observer:
         check_report = run(scheduler, observer)

@@ -58,8 +58,8 @@ def test_check_words_its_further_causes_only_in_wide_output():
     case = Case("check", [*FULL, *app("api", "a1", "b1", cpu=10), m.pdb("api", minAvailable=2)])
     assert len(case.report()["groups"]) > 1
 
-    assert not any(passage.startswith("Also:") for passage in passages(case))
-    assert any(passage.startswith("Also:") for passage in passages(case, "-o", "wide"))
+    assert not any(passage.startswith(("Also:", "Cause:")) for passage in passages(case))
+    assert any(passage.startswith("Cause:") for passage in passages(case, "-o", "wide"))
 
 
 def test_node_name_that_is_a_plain_word_keeps_its_case():

@@ -216,7 +216,7 @@ def test_plain_upgrade_is_a_firm_yes(flags, verdict):
 
 
 @pytest.mark.slow
-def test_every_cause_has_a_row_and_a_wrong_setting_leads_a_shortage():
+def test_every_cause_has_a_row_and_a_wrong_setting_leads_the_groups():
     cluster = [
         *nodes(),
         *app("big", "a1", "a2", "b1", "b2", cpu=3000),
@@ -227,7 +227,7 @@ def test_every_cause_has_a_row_and_a_wrong_setting_leads_a_shortage():
     rows = cli.run("check", "-c", "cluster.json", "--no-fixes").stdout.partition("EFFECT")[2]
 
     assert {risk["cause"]["code"] for risk in report["risks"] if risk["group"] == 0} == {"disruption-budget"}
-    assert rows.index("shop/api") < rows.index("shop/big")
+    assert rows.index("shop/big") < rows.index("shop/api")  # the table has the worse effect first
 
 
 @pytest.mark.slow

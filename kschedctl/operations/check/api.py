@@ -75,6 +75,7 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
         baseline: The report of an earlier run. Its risks do not count unless their effect is worse now.
         fail_mode: Whether the Node objects of failed nodes are deleted, or stay unreachable.
         is_fail_mode_assumed: Report it if a workload comes back only in that mode.
+        only_first_step: Search only for the fixes behind the report's first step, which is all that a summary shows.
     """
 
     namespace: str | None = None
@@ -83,6 +84,7 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
     baseline: Check | None = None
     fail_mode: FailMode = FailMode.GONE
     is_fail_mode_assumed: bool = False
+    only_first_step: bool = False
 
 
 _DEFAULT_QUESTION: Final = CheckQuestion()
@@ -177,7 +179,7 @@ def _check(
 
     observer.progress("Searching for fixes", 0, None)
     with fix_errors():
-        return with_fixes(report, open_groups, risks, check_with)
+        return with_fixes(report, open_groups, risks, check_with, only_first_step=question.only_first_step)
     return report
 
 
@@ -245,7 +247,7 @@ def _check_report(
         groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
         pools=list(pool_reports(risks.settled.session.cluster)),
         scale_ups=list(scale_up_reports(risks.search.scale_ups.new_nodes)),
-        fewer_orders=risks.search.with_fewer_orders,
+        fewer_orders=risks.search.repeats.with_fewer_orders,
     )
 
 
@@ -354,6 +356,8 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
         cause=blocked_report(risk.blocked).cause,
         group=0,
         root=chain_report(risk.blocked.chain) if risk.blocked.chain else None,
+        lacks=risk.scarce_resource,
+        pool=risk.pool if risk.scarce_resource else "",
     )
 
 
@@ -401,7 +405,7 @@ def _urgency(row: _RiskRow, question: CheckQuestion) -> tuple[bool, ...]:
 
 def _order_caveats(reported: Sequence[WorkloadRisk], fail_on: RiskEffect, risks: ClusterRisks) -> Iterator[Caveat]:
     """Yield what other orders of events could add. That makes a pass uncertain, but cannot reverse a failure."""
-    findings = list(cut_findings(risks.search.cuts[:1]))
+    findings = list(cut_findings(risks.search.repeats.cuts[:1]))
     if names := list(dict.fromkeys(short_name(risk.workload) for risk in reported if risk.may_fail(fail_on))):
         findings.insert(0, ORDER_DEPENDENT.finding(f"depending on timing, {format_names(names, 2)} may not come back"))
     weight = unknown_if(not any(risk.fails(fail_on) for risk in reported))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Final, Protocol
 
@@ -18,6 +18,7 @@ from kschedctl.operations.shared.fixes.advice_results import AdviceResults
 from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
 from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
 from kschedctl.reports.check.model import Check, WorkloadRisk
+from kschedctl.reports.check.rows import has_shared_shortage, risk_rows, timing_doubt
 from kschedctl.reports.check.sentences import risk_state
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.grouping import grouped
@@ -32,6 +33,9 @@ _MAX_SMALL_CLUSTER_PODS: Final = 3000
 _FIXED_GROUPS: Final = 8
 _FIXED_GROUPS_IF_LARGE: Final = 3
 
+_FixesByGroup = dict[int, list[Fix]]
+"""The fixes by the index of their group. The group of the first step comes first."""
+
 
 class CheckWith(Protocol):
     """Runs the check again, and searches for no fixes."""
@@ -43,33 +47,68 @@ class CheckWith(Protocol):
 
 
 def with_fixes(
-    report: Check, open_groups: Sequence[Sequence[FoundRisk]], risks: ClusterRisks, check_with: CheckWith
+    report: Check,
+    open_groups: Sequence[Sequence[FoundRisk]],
+    risks: ClusterRisks,
+    check_with: CheckWith,
+    *,
+    only_first_step: bool,
 ) -> Check:
-    """Add the fixes of the first groups. The open groups lead the report, in the same order."""
+    """Add the fixes of the first groups. The open groups lead the report, in the same order.
+
+    The first step is found and tested before all others, so it is the same with `only_first_step`.
+    """
+    if risks.cluster.transport is not None:  # extenders would get new calls
+        return report
+    first = risk_rows(report)[0].first
+    if only_first_step and timing_doubt(report, first):
+        return report
     is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
-    count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
-    fixes_by_group = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    for index, group_fixes in enumerate(fixes_by_group):
-        if is_small and not group_fixes:
+    count = min(_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE, len(open_groups))
+    fixes_by_group: _FixesByGroup = {}
+    for index in dict.fromkeys([first.group, *range(count)]):
+        fixes = fixes_for_group(risks, open_groups[index])
+        if is_small and not fixes:
             results = _advice_results(report, index, risks, check_with)
             report = _with_revised_advice(report, results)
-            fixes_by_group[index] = results.fixes
-    if report.failing:
-        fixes_by_group = [[limited_by(fix, STILL_FAILS) for fix in group_fixes] for group_fixes in fixes_by_group]
-    combined = _combined_fix(report, fixes_by_group, check_with) if is_small else None
-    if combined is not None and combined.is_complete:
-        fixes_by_group = [
-            [combined if fix.changes == combined.changes else fix for fix in group_fixes]
-            for group_fixes in fixes_by_group
-        ]
-    all_fixes = chain(filter(None, [combined]), *fixes_by_group)
+            fixes = results.fixes
+        fixes_by_group[index] = [limited_by(fix, STILL_FAILS) for fix in fixes] if report.failing else fixes
+        if only_first_step and not _may_all_merge(report, fixes_by_group):
+            break
+    combined = None
+    for parts in _parts_to_combine(report, fixes_by_group, only_first_step=only_first_step) if is_small else ():
+        combined = _combined_fix(report, parts, check_with)
+        if combined is not None and combined.is_complete:
+            fixes_by_group = {
+                index: [combined if fix.changes == combined.changes else fix for fix in fixes]
+                for index, fixes in fixes_by_group.items()
+            }
+    return _with_reported_fixes(report, fixes_by_group, combined)
+
+
+def _may_all_merge(report: Check, fixes_by_group: _FixesByGroup) -> bool:
+    """Return whether one fix may yet prove to remove every cause, which the summary then states as one problem."""
+    keys = set(map(_merge_key, fixes_by_group.values()))
+    return len(keys) == 1 and all(keys) and not has_shared_shortage(report)
+
+
+def _parts_to_combine(report: Check, fixes_by_group: _FixesByGroup, *, only_first_step: bool) -> list[dict[int, Fix]]:
+    """Return the first fix of the leading group, and then those of all groups, as far as they fail the check."""
+    failing = sorted({risk.group for risk in report.failing})
+    of_all = {index: fix for index in failing for fix in fixes_by_group.get(index, [])[:1]}
+    leading = next(iter(fixes_by_group))
+    of_leading = {index: fix for index, fix in of_all.items() if index == leading}
+    needs_all = not only_first_step or _may_all_merge(report, fixes_by_group)
+    return [of_leading, of_all] if needs_all and len(of_all) > len(of_leading) else [of_leading]
+
+
+def _with_reported_fixes(report: Check, fixes_by_group: _FixesByGroup, combined: Fix | None) -> Check:
+    all_fixes = chain(filter(None, [combined]), *fixes_by_group.values())
     fixes = [duplicates[0] for duplicates in grouped(all_fixes, lambda fix: repr(fix.changes))]
-    groups = [
-        with_risk_fixes(group, group_fixes, check_fails=bool(report.failing))
-        for group, group_fixes in zip(report.groups, fixes_by_group, strict=False)
-    ]
-    report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, fixes_by_group), fixes=list(map(fix_report, fixes)))
+    groups = list(report.groups)
+    for index, group_fixes in fixes_by_group.items():
+        groups[index] = with_risk_fixes(groups[index], group_fixes, check_fails=bool(report.failing))
+    return _merged_by_fix(replace(report, groups=groups, fixes=list(map(fix_report, fixes))), fixes_by_group)
 
 
 def _advice_results(report: Check, group: int, risks: ClusterRisks, check_with: CheckWith) -> AdviceResults:
@@ -104,14 +143,13 @@ def _with_revised_advice(report: Check, results: AdviceResults) -> Check:
     return replace(results.revised_report(report), risks=risks)
 
 
-def _combined_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]], check_with: CheckWith) -> Fix | None:
-    """Combine the first fixes of the failing groups, and verify them by running the whole check again."""
+def _combined_fix(report: Check, parts: Mapping[int, Fix], check_with: CheckWith) -> Fix | None:
+    """Combine one fix for each of some groups, and verify them by running the whole check again."""
     # The worst that a drain can do is to block maintenance.
     counts_drains = RiskEffect.BLOCKS_MAINTENANCE.rank <= report.fail_on.rank
     kinds = [kind for kind in DisruptionKind if counts_drains or kind is not DisruptionKind.DRAIN]
     # A kind in which a risk has no fix is the likeliest to fail again. Later risks build on the first two kinds.
-    fixed_groups = {index for index, fixes in enumerate(fixes_by_group) if fixes}
-    unfixed = {risk.event for risk in report.failing if risk.group not in fixed_groups}
+    unfixed = {risk.event for risk in report.failing if risk.group not in parts}
     kinds.sort(key=lambda kind: kind not in (DisruptionKind.NOW, DisruptionKind.POD_DELETION, *unfixed))
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
@@ -119,21 +157,23 @@ def _combined_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]], check_
         has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
         return FixOutcome(is_blocked=after.verdict == "no", depends_on_order=has_race)
 
-    failing_groups = {risk.group for risk in report.failing}
-    first_fixes = [fixes[0] for index, fixes in enumerate(fixes_by_group) if fixes and index in failing_groups]
-    return fix_for_all_parts(first_fixes, ask)
+    return fix_for_all_parts(list(parts.values()), ask)
 
 
-def _merged_by_fix(report: Check, fixes_by_group: Sequence[Sequence[Fix]]) -> Check:
+def _merge_key(fixes: Sequence[Fix]) -> str:
+    return repr(fixes[0].changes) if fixes and fixes[0].removes_cause else ""
+
+
+def _merged_by_fix(report: Check, fixes_by_group: _FixesByGroup) -> Check:
     """Merge the groups that the same changes fix. They show different symptoms of one cause."""
-    keys = [
-        repr(group_fixes[0].changes) if group_fixes and group_fixes[0].removes_cause else index
-        for index, group_fixes in enumerate(fixes_by_group)
-    ]
-    keys += range(len(fixes_by_group), len(report.groups))
-    new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}
+    keys = [_merge_key(fixes_by_group.get(index, ())) or index for index in range(len(report.groups))]
+    groups = {key: report.groups[keys.index(key)] for key in keys}
+    leading = next(iter(fixes_by_group))
+    own = report.groups[leading]
+    groups[keys[leading]] = replace(groups[keys[leading]], fixes=own.fixes, remedies=own.remedies)
+    new_indexes = {key: index for index, key in enumerate(groups)}
     return replace(
         report,
         risks=[replace(risk, group=new_indexes[keys[risk.group]]) for risk in report.risks],
-        groups=[report.groups[keys.index(key)] for key in new_indexes],
+        groups=list(groups.values()),
     )

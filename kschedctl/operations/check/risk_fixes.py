@@ -80,6 +80,8 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         risk.kind for risk in group if risk.kind in (kind, DisruptionKind.ROLLOUT) or not group[0].blocked.reasons
     )
 
+    pool = group[0].pool if all(risk.pool == group[0].pool for risk in group if risk.kind is kind) else ""
+
     def find_failures(result: SimulationResult, inputs: TrialInputs) -> FixOutcome:
         if main.problem(result):
             return FixOutcome([main])
@@ -87,9 +89,12 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         if _NEW_PODS.problem(settled):
             return FixOutcome([_NEW_PODS])
         suspects = _suspect_targets(risks, group)
-        changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
+        changed = ClusterRisks(
+            cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects, pool=pool
+        )
         is_unchanged = result is first and len(kinds) == 1
         known = risks.found_so_far(kind, keys) if is_unchanged else []
+        known = [risk for risk in known if pool in ("", risk.pool)]
         failing = dict.fromkeys(
             impact.disruption
             for risk in known or changed.find(kinds)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import ChainMap, defaultdict
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain
@@ -11,11 +12,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -29,8 +33,10 @@ from kschedctl.operations.shared.diagnosis.risk_causes import (
 )
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.reports.blocked_by import blocked_by_caveat
+from kschedctl.reports.check.sentences import requested_resource
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
@@ -58,6 +64,7 @@ class FoundRisk(Struct, frozen=True):
         is_expected: Whether it is true by design.
         group: Equal for the risks that one fix can remove.
         cycles: How many pods the worst trial scheduled. 0 if the cluster has recorded the cause.
+        pool: The pool of the lost or drained nodes, if it lacks the capacity for their pods.
     """
 
     impacts: Sequence[RiskImpact[BlockedWorkload]]
@@ -65,6 +72,7 @@ class FoundRisk(Struct, frozen=True):
     is_expected: bool
     group: Hashable = None
     cycles: int = 0
+    pool: str = ""
 
     @property
     def is_fixable(self) -> bool:
@@ -82,6 +90,16 @@ class FoundRisk(Struct, frozen=True):
     def is_shortage(self) -> bool:
         """Whether its pods would fit on nodes with more free capacity."""
         return bool(self.derived_from or (self.blocked.reasons and not confining_code(self.blocked)))
+
+    @property
+    def scarce_resource(self) -> str:
+        """What the nodes lack after a disruption. Empty if the cause is a setting, even if other nodes are full."""
+        if self.derived_from:
+            return self.derived_from.resource
+        if self.kind is DisruptionKind.NOW or not _lacks_capacity(self.blocked):
+            return ""
+        paths = (setting.path for setting in self.blocked.settings)
+        return "pods" if self.blocked.cause.code == CauseCode.TOO_MANY_PODS else requested_resource(paths)
 
     @property
     def derived_from(self) -> SharedShortage | None:
@@ -129,6 +147,7 @@ class ClusterRisks:
         fail_mode: How nodes fail.
         is_review: Whether only the effects matter, and not their causes or the findings of checks.
         suspects: See `RiskSearch`.
+        pool: See `RiskSearch`.
         fail_on: The mildest effect that fails the question.
         assumes_mode_for: Tells whether to report that a workload comes back only in `fail_mode`.
         excuses: Tells whether the user has accepted an impact, or has it in the baseline.
@@ -143,12 +162,14 @@ class ClusterRisks:
         *,
         is_review: bool = False,
         suspects: Container[str] | None = None,
+        pool: str = "",
         fail_on: RiskEffect = RiskEffect.DOWN,
         assumes_mode_for: Selects | None = None,
         excuses: Callable[[RiskImpact[BlockedWorkload]], bool] = lambda _: False,
     ) -> None:
         self._excuses = excuses
         self._suspects = suspects
+        self._pool = pool
         self._fail_on = fail_on
         self._leaves_pods_pending = False
         self._found: list[FoundRisk] = []
@@ -260,6 +281,7 @@ class ClusterRisks:
             self.fail_mode,
             orders,
             self._suspects,
+            pool=self._pool,
             fail_on=None if self._is_review else self._fail_on,
             is_open=self._is_open,
         )
@@ -272,7 +294,7 @@ class ClusterRisks:
         earlier: dict[WorkloadKey, list[FoundRisk]] = {}
         for kind in kinds:
             impacts = sorted(map(_with_obstacle, self.search.impacts(kind, observer)), key=_severity)
-            shortage_groups: dict[WorkloadKey, Hashable] = {}
+            shortage_groups: defaultdict[str, dict[WorkloadKey, Hashable]] = defaultdict(dict)
             for same in grouped(
                 impacts,
                 lambda impact: (
@@ -281,6 +303,7 @@ class ClusterRisks:
                     impact.likelihood,
                     self._is_expected(impact),
                     bool(impact.shortage),
+                    self._short_pool(impact),
                 ),
             ):
                 key = same[0].workload
@@ -288,19 +311,29 @@ class ClusterRisks:
                 if self._stops_control_plane(same[0]):
                     blocked = without_control_plane(blocked)
                 cycles = self._diagnoser.cycles.get(same[0].disruption, 0)
-                risk = FoundRisk(same, blocked, self._is_expected(same[0]), cycles=cycles)
+                risk = FoundRisk(
+                    same, blocked, self._is_expected(same[0]), cycles=cycles, pool=self._short_pool(same[0])
+                )
                 if shortage := risk.derived_from:
-                    risk = replace(risk, group=_group_of_derived(risk, shortage, shortage_groups))
+                    groups = ChainMap(shortage_groups[risk.pool], shortage_groups[""])
+                    risk = replace(risk, group=_group_of_derived(risk, shortage, groups))
                 else:
                     risk = _with_group(risk, earlier.get(key, ()))
                     earlier.setdefault(key, []).append(risk)
                     if risk.is_shortage and not risk.is_expected:
-                        shortage_groups.setdefault(key, risk.group)
+                        shortage_groups[risk.pool].setdefault(key, risk.group)
                 if self._fails(risk):
-                    self.search.fail_on = None  # no further order can change the verdict
+                    self.search.repeats.fail_on = None  # no further order can change the verdict
                 self._leaves_pods_pending |= bool(blocked.reasons or shortage) and not risk.is_expected
                 self._found.append(risk)
                 yield risk
+
+    def _short_pool(self, impact: RiskImpact[BlockedWorkload]) -> str:
+        if impact.disruption.kind not in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN):
+            return ""
+        node = self._store.find(Node, impact.disruption.target)
+        is_short = impact.shortage or (impact.obstacle and _lacks_capacity(impact.obstacle))
+        return (pool_or_instance_type(node) or "") if node and is_short else ""
 
     def _fails(self, risk: FoundRisk) -> bool:
         worst = risk.impacts[0]
@@ -322,6 +355,10 @@ class ClusterRisks:
         return is_expected(impact, self.search.running[impact.workload], self._store)
 
 
+def _lacks_capacity(blocked: BlockedWorkload) -> bool:
+    return blocked.cause.code in SHORTAGES and bool(blocked.reasons) and not confining_code(blocked)
+
+
 def _with_obstacle(impact: RiskImpact[BlockedWorkload]) -> RiskImpact[BlockedWorkload]:
     if impact.shortage is None:
         return impact
@@ -336,14 +373,16 @@ def _severity(impact: RiskImpact[BlockedWorkload]) -> tuple[bool, int, int, int]
 def _group_of_derived(risk: FoundRisk, shortage: SharedShortage, groups: Mapping[WorkloadKey, Hashable]) -> Hashable:
     """Return the group of a victim that a trial has shown for the same shortage, or else a new one."""
     victims = () if risk.is_expected else chain(shortage.workloads, shortage.exposed)
-    return next(filter(None, map(groups.get, victims)), (risk.is_expected, risk.kind, shortage.resource))
+    return next(
+        filter(None, map(groups.get, victims)), (risk.is_expected, (risk.kind, risk.pool or shortage.resource))
+    )
 
 
 def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
     """Group a risk with an earlier one of its workload that it follows from, or else with others of its cause.
 
     A workload that gets no new pod even now fails in every disruption for that reason. A lack of capacity is a
-    cause of its own in each kind, because each needs another number of nodes.
+    cause of its own in each kind and pool, because each needs another number of nodes.
     """
     cause = risk.blocked.cause
     code = cause.code
@@ -351,6 +390,8 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
         return replace(risk, group=(risk.is_expected, code))
     is_replacement = risk.is_fixable and risk.blocked.stage is not Stage.EVICT and code != BlockCode.RETURNS_TO_NODE
     for other in earlier:
+        if risk.pool and other.pool not in ("", risk.pool):
+            continue
         is_basic = other.kind in (DisruptionKind.NOW, DisruptionKind.POD_DELETION)
         is_alike = is_basic or risk.kind is DisruptionKind.DRAIN or not risk.blocked.reasons
         has_no_pod = is_basic and other.effect is RiskEffect.DOWN and is_replacement
@@ -362,5 +403,5 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
             return replace(risk, group=other.group)
         if has_no_pod or (is_alike and (other.blocked.cause.code, other.is_expected) == (code, risk.is_expected)):
             return replace(risk, blocked=other.blocked, group=other.group, is_expected=other.is_expected)
-    key = (risk.kind, cause.summary()) if risk.is_shortage else cause.key() or cause.summary()
+    key = (risk.kind, risk.pool or cause.summary()) if risk.is_shortage else cause.key() or cause.summary()
     return replace(risk, group=(risk.is_expected, key))

@@ -1,4 +1,4 @@
-"""Lay out a `check` report: the diagnostic of the worst cause, a row for each cause, and then the pools."""
+"""Lay out a `check` report: its summary, and then every risk and the pools."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.reports.check import sentences
+from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
-from kschedctl.reports.check.subject import risks_by_cause, with_risks
+from kschedctl.reports.check.rows import RiskRow, risk_rows
+from kschedctl.reports.check.subject import is_one_problem, with_risks
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.charts import PoolChart, ShareChange
@@ -20,19 +21,17 @@ from kschedctl.reports.layout.document import (
     FactList,
     HeatCell,
     HeatMap,
-    KeyFigure,
     MediaSpecificBlock,
     ReportDocument,
     Section,
 )
 from kschedctl.reports.layout.output_media import UNLIMITED, OutputMedium
-from kschedctl.reports.layout.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.layout.table import CellKind, Column, LazyRows, Row, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.wording.header import header_line
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 
 _HEAT: Final = dict(zip(RiskEffect, (1.0, 1.0, 0.6, 0.4, 0.2), strict=True))
-_MAX_ROWS: Final = 20
 _HTML: Final = frozenset({OutputMedium.HTML})
 _NON_HTML_DETAIL: Final = frozenset({OutputMedium.WIDE, OutputMedium.MARKDOWN})
 
@@ -40,15 +39,16 @@ _NON_HTML_DETAIL: Final = frozenset({OutputMedium.WIDE, OutputMedium.MARKDOWN})
 def documents(reports: Iterable[Check], context: DocumentContext) -> Iterator[ReportDocument]:
     """Lay out each report."""
     for report in reports:
+        rows = risk_rows(report)
         document = ReportDocument(
             header_line=header_line(report, context.now),
             changes=report.cluster.changes,
             build_charts=partial(_pool_charts, report),
-            key_figures=_key_figures(report),
-            blocks=list(_blocks(report)),
-            screen_blocks=list(_screen_blocks(report)),
+            key_figures=list(overview.key_figures(report)),
+            blocks=list(_blocks(report, rows)),
+            screen_blocks=list(_screen_blocks(report, rows)),
         )
-        yield with_risks(document, report, context)
+        yield with_risks(document, report, rows, context)
 
 
 def names(reports: Iterable[Check]) -> Iterator[str]:
@@ -57,28 +57,25 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
         yield from report.causes()
 
 
-def _screen_blocks(report: Check) -> Iterator[Block]:
-    """Yield the risks. If there are none, say what the pass rests on."""
-    if groups := risks_by_cause(report):
-        yield (
-            _cause_table(report, groups)
-            if groups[1:] or report.verdict == "unknown"
-            else _disruption_table(report, groups[0])
-        )
+def _screen_blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
+    """Yield when the only problem strikes. Without any risk, say what the pass rests on."""
+    if is_one_problem(report):
+        yield overview.risk_table(report, rows) if len({row.cause for row in rows}) > 1 else _disruption_table(report)
+    if rows:
         return
     yield from _uncounted_blocks(report, with_expected=not report.down_by_design)  # the headline counts those
     if report.pools:
         yield _pool_table(report)
 
 
-def _blocks(report: Check) -> Iterator[Block]:
-    if groups := risks_by_cause(report):
-        yield _cause_table(report, groups)
+def _blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
+    if is_one_problem(report):
+        yield overview.risk_table(report, rows)
     yield from _uncounted_blocks(report)
     yield FactList.from_pairs([("assumes", sentences.fail_mode_text(report.fail_mode))])
     yield from _matrix_blocks(report)
     if report.pools:
-        yield _pool_table(report)
+        yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _pool_table(report))  # a page has the chart
     if listed := [risk for risk in report.risks if not _is_plain_restart(risk)]:
         yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(listed))
     if restarts := list(filter(_is_plain_restart, report.risks)):
@@ -122,37 +119,20 @@ def _matrix_blocks(report: Check) -> Iterator[Block]:
         yield MediaSpecificBlock(_HTML, lambda: Section(title, [_matrix(report, not_at_risk)], is_folded=True))
 
 
-def _cause_table(report: Check, groups: Sequence[Sequence[WorkloadRisk]]) -> Table:
-    """Causes that would read the same share a row."""
-
-    def cells(risks: Sequence[WorkloadRisk]) -> tuple[str, str, str]:
-        worst = risks[0]
-        cause = sentences.short_cause(worst, report.groups[worst.group])
-        return sentences.EFFECT_LABELS[worst.effect], sentences.DISRUPTION_LABELS[worst.event], cause
-
-    rows = []
-    for same in grouped(groups, cells):
-        effect, kind, cause = cells(same[0])
-        first, *others = dict.fromkeys(short_name(risk.workload) for risks in same for risk in risks)
-        rows.append(Row([effect, f"{first} +{len(others)}" if others else first, kind, cause]))
-    columns = [Column("effect", CellKind.NAME), Column("workloads"), Column("event", CellKind.NAME), Column("cause")]
-    notes = [f"{sentences.verdict(report)}.", *sentences.other_victims(report)]
-    return Table(columns, rows, "cause", {OutputMedium.TABLE: _MAX_ROWS}, notes)
-
-
-def _disruption_table(report: Check, risks: Sequence[WorkloadRisk]) -> Table:
+def _disruption_table(report: Check) -> Table:
     """Tabulate the risks of the only cause, which the headline states."""
     columns = [Column("workload", CellKind.NAME_CUT, merge_repeats=True), Column("effect"), Column("when")]
     rows = [
-        Row([short_name(risk.workload), sentences.EFFECT_LABELS[risk.effect], sentences.risk_text(risk)])
-        for risk in risks
+        Row([short_name(risk.workload), overview.effect_cell(report, risk), sentences.risk_text(risk)])
+        for risk in report.risks
+        if risk.is_open
     ]
-    return Table(columns, rows, row_noun="risk", notes=list(sentences.other_victims(report)))
+    return Table(columns, rows, row_noun="risk")
 
 
 def _risk_table(risks: Sequence[WorkloadRisk]) -> Table:
     def row(risk: WorkloadRisk) -> Row:
-        effect = ", ".join(filter(None, (sentences.EFFECT_LABELS[risk.effect], sentences.status(risk))))
+        effect = ", ".join(filter(None, (sentences.effect_label(risk), sentences.status(risk))))
         return Row([short_name(risk.workload), effect, sentences.risk_text(risk), risk.cause.reason_or_text])
 
     columns = [Column("workload", CellKind.NAME), Column("effect"), Column("when"), Column("cause")]
@@ -175,13 +155,13 @@ def _cell(risks: Sequence[WorkloadRisk]) -> HeatCell:
     if not risks:
         return HeatCell(0, "–", Tone.PLAIN)
     worst = risks[0]
-    details = [f"{sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
+    details = [f"{sentences.effect_label(risk)} {sentences.risk_text(risk)}: {risk.cause.text}" for risk in risks]
     if worst.expected and worst.effect is RiskEffect.DOWN:
-        return HeatCell(_HEAT[RiskEffect.DEGRADED], "down, as expected", Tone.MIXED, details)
+        return HeatCell(_HEAT[RiskEffect.DEGRADED], "down by design", Tone.MIXED, details)
     if not worst.is_open:
         return HeatCell(0, sentences.status(worst), Tone.PLAIN, details)
     tone = Tone.NO if worst.effect.rank <= RiskEffect.DOWN.rank else Tone.MIXED
-    return HeatCell(_HEAT[worst.effect], sentences.EFFECT_LABELS[worst.effect], tone, details)
+    return HeatCell(_HEAT[worst.effect], sentences.effect_label(worst), tone, details)
 
 
 def _by_pool(report: Check) -> tuple[list[str], list[dict[str, PoolReserve]]]:
@@ -198,15 +178,20 @@ def _pool_table(report: Check) -> Table:
     rows = []
     for pool in pools:
         first = next(iter(pool.values()))
-        free = {name: sentences.free_text(headroom) for name, headroom in pool.items()}
-        rows.append(Row([sentences.pool_name(first), first.nodes, *(free.get(name, "") for name in resources)]))
-    columns = [Column("pool", CellKind.NAME_CUT), Column("nodes", CellKind.NUMBER)]
+        left = f"{first.nodes - 1} of {plural(first.nodes, 'node')}"
+        free = {name: _free_cell(headroom) for name, headroom in pool.items()}
+        rows.append(Row([sentences.pool_name(first), left, *(free.get(name, "") for name in resources)]))
+    columns = [Column("pool", CellKind.NAME_CUT), Column("after a node loss", CellKind.NUMBER)]
     columns += (
         Column(name if "/" in name else f"free {name}", CellKind.NUMBER, keep_title_case="/" in name)
         for name in resources
     )
-    note = "What each pool has free after its worst node loss."
-    return Table(columns, rows, row_noun="pool", notes=[note])
+    return Table(columns, rows, row_noun="pool")
+
+
+def _free_cell(pool: PoolReserve) -> TonedCell:
+    is_short = pool.free_share < 0 or not pool.after.allocatable
+    return TonedCell(sentences.free_text(pool), Tone.MIXED if is_short else Tone.PLAIN)
 
 
 def _pool_charts(report: Check) -> list[PoolChart]:
@@ -222,14 +207,3 @@ def _pool_charts(report: Check) -> list[PoolChart]:
         for pool in pools
     ]
     return [PoolChart("Requests by pool, before and after its worst node loss", resources, rows)] if rows else []
-
-
-def _key_figures(report: Check) -> list[KeyFigure]:
-    worst = sentences.worst_by_workload(report.main_risks)
-    figures = [KeyFigure("Workloads", str(len(report.workloads)))]
-    for same in grouped(worst, lambda risk: risk.effect):
-        tone = Tone.NO if same[0].effect.rank <= report.fail_on.rank else Tone.MIXED
-        figures.append(KeyFigure(sentences.EFFECT_LABELS[same[0].effect].capitalize(), str(len(same)), tone))
-    if down := sentences.worst_by_workload(report.down_by_design):
-        figures.append(KeyFigure("Expected outages", str(len(down)), Tone.MIXED))
-    return figures

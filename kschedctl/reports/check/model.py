@@ -63,6 +63,8 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     cause: BlockedCause
     group: Annotated[int, doc("Its index in `groups`.")]
     root: Annotated[ChainRoot | None, doc("The cause behind it, if it waits for another workload.")] = None
+    lacks: Annotated[str, doc("The scarce resource, or `capacity`, if the pods would fit on emptier nodes.")] = ""
+    pool: Annotated[str, doc("The pool of the lost or drained nodes, if it `lacks` something.")] = ""
 
     @property
     def title(self) -> str:

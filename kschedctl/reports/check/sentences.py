@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from textwrap import shorten
 from typing import Final
 
 from kschedctl.objects.json_patch import split_pointer
-from kschedctl.objects.phrases import as_sentence, format_names, join_with_or, nodes_phrase, plural
+from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.units import format_sum
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
@@ -26,6 +26,13 @@ EFFECT_LABELS: Final = {
     RiskEffect.INTERRUPTED: "interrupted",
     RiskEffect.DEGRADED: "degraded",
     RiskEffect.BLOCKS_MAINTENANCE: "blocks drain",
+}
+_POSSIBLE_LABELS: Final = {
+    RiskEffect.STUCK: "may be stuck",
+    RiskEffect.DOWN: "may be down",
+    RiskEffect.INTERRUPTED: "may be interrupted",
+    RiskEffect.DEGRADED: "may degrade",
+    RiskEffect.BLOCKS_MAINTENANCE: "may block drain",
 }
 DISRUPTION_LABELS: Final = {
     DisruptionKind.NOW: "now",
@@ -62,12 +69,12 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
 _SHORT_CAUSE_WIDTH: Final = 44
 _LONG_NAME: Final = re.compile(r"(\S{16})\S{16,}")
 """Such a name fills a short cause by itself, so the name is cut and the cause gets more rows."""
-_ORDERS: Final = {"certain": "", "likely": ", likely", "possible": ", depending on timing"}
+_WOULD: Final = {"certain": "would", "likely": "would probably", "possible": "may"}
 _PREDICATES: Final = {
-    RiskEffect.DOWN: "would stay down",
-    RiskEffect.INTERRUPTED: "would be down until rescheduled",
-    RiskEffect.DEGRADED: "would be degraded",
-    RiskEffect.BLOCKS_MAINTENANCE: "would block a drain",
+    RiskEffect.DOWN: "stay down",
+    RiskEffect.INTERRUPTED: "be interrupted",
+    RiskEffect.DEGRADED: "be degraded",
+    RiskEffect.BLOCKS_MAINTENANCE: "block a drain",
 }
 
 
@@ -76,50 +83,22 @@ def worst_by_workload(risks: Iterable[WorkloadRisk]) -> list[WorkloadRisk]:
     return [own[0] for own in grouped(risks, lambda risk: risk.workload)]
 
 
-def verdict(report: Check) -> str:
-    """Count the workloads by their worst open risk."""
+def passing_total(report: Check) -> str:
+    """Count the workloads of a report that has no open risk."""
     total = plural(len(report.workloads), "workload")
-    open_risks = worst_by_workload(report.main_risks)
-    by_effect = grouped(open_risks, lambda risk: _predicate(risk, 1))
-    clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
-    untried = report.untried
-    if untried and len(untried) == len(report.workloads):
-        return f"No result: {total} could not be checked"
-    if untried:
-        predicate = "show no new risk" if _has_old_risks(report) else "would come back"
-        rest = [] if clauses else [f"{len(report.workloads) - len(untried)} {predicate}"]
-        clauses += [*rest, f"{len(untried)} could not be checked"]
-    if report.failing:
-        worst = by_effect[0]
-        return ", ".join([f"{len(worst)} of {total} {_predicate(worst[0], len(worst))}", *clauses[1:]])
-    if clauses:
-        return f"Of {total}, {', '.join(clauses)}"
+    if untried := len(report.untried):
+        if untried == len(report.workloads):
+            return f"No result: {total} could not be checked"
+        result = "show no new risk" if _has_old_risks(report) else "would come back"
+        return f"Of {total}, {len(report.workloads) - untried} {result}, {untried} could not be checked"
     if _has_old_risks(report):
         return f"No new risk in {total}"
     while_up = ", unless the control plane is lost" if control_plane_risk(report) else ""
     if down := worst_by_workload(report.down_by_design):
         labels = " or ".join(dict.fromkeys(DISRUPTION_LABELS[risk.event] for risk in down))
         others = len(report.workloads) - len(down)
-        return (
-            f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {labels}, as expected"
-        )
+        return f"{others} of {total} would come back{while_up}; {len(down)} would stay down after a {labels}"
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
-
-
-def down_by_design_sentence(report: Check) -> str:
-    """Say why the first of the workloads that stay down by design does so. Empty if there are none."""
-    if not (down := worst_by_workload(report.down_by_design)):
-        return ""
-    first = down[0]
-    return as_sentence(f"{risk_state(first)}: {first.cause.reason_or_text}")
-
-
-def other_victims(report: Check) -> Iterator[str]:
-    """Name the further workloads that fail in some orders of events. Without a failure, a caveat names them."""
-    failing = {risk.workload for risk in report.failing}
-    risks = (risk for risk in report.risks if risk.may_fail(report.fail_on) and risk.workload not in failing)
-    if failing and (names := [short_name(risk.workload) for risk in worst_by_workload(risks)]):
-        yield f"Depending on timing, {format_names(names, 2)} may not come back."
 
 
 def scale_up_sentence(report: Check) -> str:
@@ -149,12 +128,11 @@ def control_plane_risk(report: Check) -> str:
     )
 
 
-def _predicate(risk: WorkloadRisk, count: int) -> str:
-    if risk.cause.code == _CONTROL_PLANE:
-        return "would go down with the control plane"
+def predicate(risk: WorkloadRisk, count: int) -> str:
+    """Say what happens to `count` workloads that have the effect and the likelihood of a risk."""
     if risk.effect is RiskEffect.STUCK:
-        return "is stuck" if count == 1 else "are stuck"
-    return _PREDICATES[risk.effect].replace("would", "may" if risk.likelihood == "possible" else "would")
+        return "is stuck now" if count == 1 else "are stuck now"
+    return f"{_WOULD[risk.likelihood]} {_PREDICATES[risk.effect]}"
 
 
 def condition(risk: WorkloadRisk) -> str:
@@ -180,7 +158,7 @@ def condition(risk: WorkloadRisk) -> str:
 def risk_state(risk: WorkloadRisk) -> str:
     """Say what happens to a workload and when, as in `shop/web would stay down if node n1 is lost`."""
     name = short_name(risk.workload)
-    would = {"certain": "would", "likely": "would probably", "possible": "may"}[risk.likelihood]
+    would = _WOULD[risk.likelihood]
     pods = f"{risk.running} of {plural(risk.desired, 'pod')}"
     is_short = risk.running < risk.desired
     if risk.event is DisruptionKind.NOW:
@@ -215,16 +193,40 @@ def outcome(risk: WorkloadRisk) -> str:
 
 def risk_text(risk: WorkloadRisk) -> str:
     """Say when a risk comes true, and what follows."""
-    return f"{condition(risk)} ({outcome(risk)}{_ORDERS[risk.likelihood]})"
+    return f"{condition(risk)} ({outcome(risk)})"
+
+
+def requested_resource(setting_paths: Iterable[str]) -> str:
+    """Return the resource that the settings of a cause are about."""
+    paths = map(split_pointer, setting_paths)
+    return next((path[-1] for path in paths if list(path[-2:-1]) in (["requests"], ["allocatable"])), "capacity")
+
+
+def effect_label(risk: WorkloadRisk) -> str:
+    """Name an effect, and say if timing can avoid it."""
+    if risk.likelihood == "possible":
+        return _POSSIBLE_LABELS[risk.effect]
+    return f"{'likely ' * (risk.likelihood == 'likely')}{EFFECT_LABELS[risk.effect]}"
+
+
+def _shortage_text(risk: WorkloadRisk) -> str:
+    resource = "pod slots" if risk.lacks == "pods" else risk.lacks
+    if risk.event is DisruptionKind.ZONE_LOSS:
+        return f"other zones lack {resource}"
+    if risk.pool:
+        return f"pool {risk.pool} lacks {resource}"
+    return f"not enough {resource}"
 
 
 def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
     """Name a cause in a few words, for a table."""
-    text = group.facts[0] if risk.root else risk.cause.reason or group.facts[0]
+    if risk.lacks:
+        return _shortage_text(risk)
+    text = risk.cause.reason or group.facts[0]
+    if risk.root:
+        text = f"waits for {short_name(risk.root.workload)}"
     if risk.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-        paths = (split_pointer(setting.path) for setting in risk.cause.settings)
-        resources = (path[-1] for path in paths if list(path[-2:-1]) in (["requests"], ["allocatable"]))
-        text = f"not enough {next(resources, 'capacity')}"
+        text = f"not enough {requested_resource(setting.path for setting in risk.cause.settings)}"
     text, long_names = _LONG_NAME.subn(r"\1…", text)
     width = _SHORT_CAUSE_WIDTH * (4 if long_names else 1)
     return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, width, placeholder="…")
@@ -240,7 +242,9 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     names = [short_name(risk.workload) for risk in worst_by_workload(risks)]
     if not risks[0].expected:
         return f"{plural(len(risks), 'risk')} of {format_names(names, 2)}"
-    return f"disruption of {plural(len(names), 'workload')} (single pod, or pods that cannot move)"
+    down = len({risk.workload for risk in risks if risk.effect is RiskEffect.DOWN})
+    text = f"disruption of {plural(len(names), 'workload')} (single pod, or pods that cannot move)"
+    return f"{text}, of which {down} would stay down" if down else text
 
 
 def pool_name(pool: PoolReserve) -> str:

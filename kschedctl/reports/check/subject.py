@@ -4,50 +4,65 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.cause_settings import with_evidence
-from kschedctl.reports.check import sentences
+from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.model import Check, RiskGroup, WorkloadRisk
+from kschedctl.reports.check.rows import RiskRow, by_design_rows, has_shared_shortage, timing_doubt
+from kschedctl.reports.command_target import addressed
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.failure import failure_diagnostic
-from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
+from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, short_name
+from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.layout.diagnostic import Diagnostic, Statement
+from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
-from kschedctl.reports.model import Blocked, BlockedCause
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.wording.sentences import join_names
 
-
-def risks_by_cause(report: Check) -> list[list[WorkloadRisk]]:
-    """Group the main risks, the most urgent cause first."""
-    return grouped(sorted(report.main_risks, key=lambda risk: risk.group), lambda risk: risk.group)
+_NAMED_OUTAGES: Final = 6
 
 
-def with_risks(document: ReportDocument, report: Check, context: DocumentContext) -> ReportDocument:
-    """Lead with the most urgent cause, even if it is too mild to fail the check, and add the others."""
-    groups = risks_by_cause(report)
-    subject = _subject(report)
+def is_one_problem(report: Check) -> bool:
+    """Return whether the report is about one cause or one workload, so that it needs no overview."""
+    risks = [risk for risk in report.risks if risk.is_open]
+    is_one = 1 in (len({risk.group for risk in risks}), len({risk.workload for risk in risks}))
+    return is_one and report.verdict != "unknown" and not has_shared_shortage(report)
+
+
+def with_risks(
+    document: ReportDocument, report: Check, rows: Sequence[RiskRow], context: DocumentContext
+) -> ReportDocument:
+    """Lead with the only problem, or else with a total and a table, even if all is too mild to fail the check."""
+    subject = _subject(report, rows)
     answer = Answer.of(report, [])
-    if report.failing:
-        risks = groups.pop(0)
-        subject = replace(subject, state=partial(_state, risks))
-        answer = replace(_answer_for(report, risks), caveats=answer.caveats)
-    elif groups and report.verdict == "yes":
-        headline, first = _diagnosis(report, groups.pop(0))
-        warnings = [*first.warnings, *subject.warnings]
-        subject = replace(subject, result=headline, evidence=first.evidence, warnings=warnings, steps=first.steps)
-        # The headline is a whole sentence already, so no note may extend it.
-        answer = replace(answer, caveats=[replace(note, summary="") for note in answer.caveats])
+    if not rows and report.down_by_design:
+        return _with_outages_by_design(document, subject, report, context)
+    if not rows:
+        return with_diagnostic(document, subject, answer, context)
+    listed = [risk for row in rows for risk in row.risks]
+    groups = grouped([*listed, *report.main_risks], lambda risk: risk.group)
+    causes = addressed([_statement(*_diagnosis(report, risks)) for risks in groups], report.cluster)
+    if is_one_problem(report):
+        is_one_workload = len({risk.workload for risk in listed}) == 1
+        subject, answer = _one_problem(subject, answer, report, listed[:1] if is_one_workload else report.main_risks)
+        del causes[0]
+    else:
+        subject, answer = _overview(subject, answer, report, rows)
+        if not timing_doubt(report, listed[0]):
+            causes[0] = replace(causes[0], step=None)  # it is the next step
     document = with_diagnostic(document, subject, answer, context)
-    assert document.diagnostic is not None
-    statements = [*document.diagnostic.other_causes, *(_statement(*_diagnosis(report, risks)) for risks in groups)]
-    return replace(document, diagnostic=replace(document.diagnostic, other_causes=statements))
+    diagnostic = document.diagnostic
+    assert diagnostic is not None
+    return replace(document, diagnostic=replace(diagnostic, other_causes=[*diagnostic.unlisted_causes, *causes]))
 
 
-def _subject(report: Check) -> ScreenSubject:
+def _subject(report: Check, rows: Sequence[RiskRow]) -> ScreenSubject:
     warnings = []
     if report.untried:
         warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be checked.")
@@ -55,15 +70,91 @@ def _subject(report: Check) -> ScreenSubject:
         warnings.append(as_sentence(risk))
     if not report.failing and (scale_ups := sentences.scale_up_sentence(report)):
         warnings.append(scale_ups)
-    by_design = "" if report.main_risks else sentences.down_by_design_sentence(report)
+    total = overview.total(report, rows) if rows else sentences.passing_total(report)
     return ScreenSubject(
-        evidence=[by_design] if by_design else [],
-        result=sentences.verdict(report),
-        short_result=sentences.verdict(report) if report.main_risks else "",
+        result=total,
+        short_result=total if rows else "",
         question="whether every workload would come back",
         warnings=warnings,
-        is_qualified=any(risk.is_open for risk in report.risks) or bool(report.untried),
+        is_qualified=bool(rows or report.untried),
     )
+
+
+def _with_outages_by_design(
+    document: ReportDocument, subject: ScreenSubject, report: Check, context: DocumentContext
+) -> ReportDocument:
+    """List the workloads that would stay down although the check passes. Plain notes on others become details."""
+    subject = replace(
+        subject,
+        evidence=["This follows from how each workload is built, so it does not fail the check."],
+        overview=OverviewForm(table=overview.risk_table(report, by_design_rows(report), _NAMED_OUTAGES)),
+        is_qualified=True,
+    )
+    answer = Answer.of(report, [])
+    down = {risk.workload for risk in report.down_by_design}
+    asides = [note for note in answer.caveats if _is_plain_note(note) and not down.issuperset(note.objects or [None])]
+    answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat not in asides])
+    document = with_diagnostic(document, subject, answer, context)
+    assert document.diagnostic is not None
+    details = [*(("note", note.message) for note in asides), *document.diagnostic.details]
+    return replace(document, diagnostic=replace(document.diagnostic, details=details))
+
+
+def _is_plain_note(caveat: Caveat) -> bool:
+    needs_attention = caveat.may_change_answer or caveat.summary or caveat.next_step
+    return caveat.prominence is Prominence.NORMAL and not needs_attention
+
+
+def _one_problem(
+    subject: ScreenSubject, answer: Answer, report: Check, risks: Sequence[WorkloadRisk]
+) -> tuple[ScreenSubject, Answer]:
+    if report.failing:
+        answer = replace(_answer_for(report, risks), caveats=answer.caveats)
+        return replace(subject, state=partial(_state, risks)), answer
+    headline, cause = _diagnosis(report, risks)
+    warnings = [*cause.warnings, *subject.warnings]
+    subject = replace(subject, result=headline, evidence=cause.evidence, warnings=warnings, steps=cause.steps)
+    return subject, _without_summaries(answer)
+
+
+def _overview(
+    subject: ScreenSubject, answer: Answer, report: Check, rows: Sequence[RiskRow]
+) -> tuple[ScreenSubject, Answer]:
+    first = rows[0].first
+    form = OverviewForm(table=overview.risk_table(report, rows), closer_look=overview.closer_look(report, rows))
+    subject = replace(subject, evidence=list(overview.explanations(report, rows)), overview=form)
+    if doubt := timing_doubt(report, first):  # the total says "may" already
+        return replace(subject, minor_doubts=[doubt.code], steps=[NextStep.untested(doubt.next_step)]), answer
+    # A workload that waits for another is helped by the step for that one.
+    roots = [risk for risk in report.risks if first.root and risk.workload == first.root.workload and risk.is_open]
+    risks = [risk for risk in (*roots, *rows[0].risks) if risk.group == first.group]
+    served = _answer_for(report, risks)
+    form = replace(
+        form,
+        listed=[entry.workload for entry in served.blocked],
+        step_for=served.blocked[0],
+        step_scope=_step_scope(report, first, served.fixes),
+    )
+    subject = replace(subject, state=partial(_state, risks), overview=form)
+    answer = replace(answer, blocked=served.blocked, fixes=served.fixes)
+    return subject, _without_summaries(answer) if report.verdict == "yes" else answer
+
+
+def _step_scope(report: Check, risk: WorkloadRisk, fixes: Sequence[FixReport]) -> str:
+    """Name the first row's pool or workload, because "this cause" could be any row."""
+    in_pool = (other for other in report.risks if (other.event, other.pool) == (risk.event, risk.pool))
+    if risk.pool and all(other.group == risk.group for other in in_pool if other.is_open):
+        return f"a {sentences.DISRUPTION_LABELS[risk.event]} in pool {risk.pool}"
+    helped = fixes[0].helps if fixes else ()
+    if risk.workload not in helped:
+        return ""
+    name = short_name(risk.workload)
+    return f"{name} and {len(helped) - 1} more" if helped[1:] else name
+
+
+def _without_summaries(answer: Answer) -> Answer:
+    """Keep notes out of a headline that names a risk."""
+    return replace(answer, caveats=[replace(note, summary="") for note in answer.caveats])
 
 
 def _state(risks: Sequence[WorkloadRisk], entry: Blocked) -> str:

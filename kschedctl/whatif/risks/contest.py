@@ -117,8 +117,9 @@ class Contest:
             for pod, record in self._records.items()
         ).values()
 
+    @cached_property
     def fewest_running(self) -> dict[WorkloadKey, int]:
-        """Return how many pods each workload keeps in the worst order, unless a proof shows that it loses no more."""
+        """How many pods each workload keeps in the worst order, unless a proof shows that it loses no more."""
         unsafe = [entrant for entrant in self._entrants if not entrant.is_safe]
         losses = self._preemptible((entrant, pod_count(entrant.pods)) for entrant in unsafe)
         for entrant in unsafe:
@@ -129,6 +130,30 @@ class Contest:
     def lacks_room(self) -> bool:
         """Whether only a lack of room keeps some pending pod from a node."""
         return any(full.any() for full in self._full_by_pod.values())
+
+    @property
+    def is_shortage_proven(self) -> bool:
+        """Whether some pending pods lack room however the competing pods are packed."""
+        if not self.lacks_room or self._result.api_state.scale_up.nodes:  # another order may get other nodes
+            return False
+        short = {pod for pod, full in self._full_by_pod.items() if full.any()}
+        return any(self._exceeds_room(entrant) for entrant in self._entrants if entrant.pods[0] in short)
+
+    def _exceeds_room(self, entrant: _Entrant) -> bool:
+        """Return whether the pods that can use only an entrant's nodes exceed them, in requests or in number."""
+        room = self._room_without(self._entrants)[entrant.allowed].clip(0)
+        confined = [
+            other for other in self._entrants if other.allowed.any() and not other.allowed[~entrant.allowed].any()
+        ]
+        requested = sum(other.requests * pod_count(other.pods) for other in confined)
+        as_large = sum(pod_count(other.pods) for other in confined if (other.requests >= entrant.requests).all())
+        return bool((requested > room.sum(axis=0)).any() or as_large > _slots(room, entrant.requests).sum())
+
+    def _room_without(self, entrants: Iterable[_Entrant]) -> Floats:
+        room = self._free()
+        for entrant in entrants:
+            np.add.at(room, self._hosts(entrant.pods), entrant.requests)
+        return room
 
     @cached_property
     def _full_by_pod(self) -> dict[TrackedPod, Mask]:
@@ -240,9 +265,7 @@ class Contest:
         """Return how many more of an entrant's pods fit in the room that the others have taken."""
         others = [other for other in self._entrants if other is not entrant and other.allowed[entrant.allowed].any()]
         outranking = [other for other in others if other.record.priority > entrant.record.priority]
-        room = self._free()
-        for other in others:
-            np.add.at(room, self._hosts(other.pods), other.requests)
+        room = self._room_without(others)
         slots = _slots(room, entrant.requests)
         count = int(slots[entrant.allowed].sum()) if slots[full].any() else 0
         if len({other.requests.tobytes() for other in outranking}) != 1:

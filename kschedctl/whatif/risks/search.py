@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.apiserver.request import AdmissionResponse, Refused
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.observer import SILENT, Observer
@@ -25,7 +26,6 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.whatif.cuts import Cut, OrderBudget
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.whatif.risks.contest import Contest, Stake
@@ -38,9 +38,10 @@ from kschedctl.whatif.risks.disruption import (
     refused_restarts,
     rollout_requests,
 )
-from kschedctl.whatif.risks.effects import RISK_ORDERS, DisruptionKind, RiskEffect
+from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.likelihood import RiskImpact, ShortageImpacts, effect_of, merged_orders
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUp, TrialScaleUps
+from kschedctl.whatif.risks.repeats import PlannedOrders, RepeatLimits
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
@@ -52,13 +53,8 @@ from kschedctl.workloads.workload import is_scaled_to_zero, user_facing_key, wor
 T = TypeVar("T")
 _Item = TypeVar("_Item")
 
-# These limits save only trials that cannot change the verdict. An `OrderBudget` pays for the others.
-_ORDERS_WITH_NEW_NODES: Final = 3
-"""An autoscaler makes up for unlucky placements, so further orders mostly change the number of its nodes."""
-_MAX_REPEATED_PODS: Final = 200
 _MAX_NODES_FOR_ALL_LOSSES: Final = 50
-_CYCLES_FOR_REPEATS: Final = 3000
-"""For each kind of disruption. Work is counted and not timed, so that the result is the same on every machine."""
+"""In a larger cluster, an idle workload is started after every loss only if that can change the verdict."""
 
 
 class _NeedsMainProcessError(Exception):
@@ -116,6 +112,7 @@ class RiskSearch(Generic[T]):
         fail_mode: How nodes fail.
         orders: How many orders of events a tight trial gets. None chooses by the size of the cluster.
         suspects: If set, a node or zone without a pod of the workloads is tried only if it is among these.
+        pool: If set, only the nodes of this pool are lost and drained.
         counts_new_nodes: Whether `scale_ups` must also have the trials that would pass without an autoscaler.
         fail_on: The mildest effect that fails the question. None if no verdict rests on these trials.
         is_open: Tells whether the user has neither accepted an impact nor has it in the baseline.
@@ -131,23 +128,21 @@ class RiskSearch(Generic[T]):
         orders: int | None,
         suspects: Container[str] | None = None,
         *,
+        pool: str = "",
         counts_new_nodes: bool = True,
         fail_on: RiskEffect | None = None,
         is_open: Callable[[RiskImpact[T]], bool] = lambda _: True,
     ) -> None:
-        self.fail_on = fail_on
         self._is_open = is_open
-        self._budget = OrderBudget(orders)
         self._counts_new_nodes = counts_new_nodes
         self._suspects = suspects
+        self._pool = pool
         self._is_helper = False
         self._proven_rollouts: set[WorkloadKey] = set()
         self._simulator = simulator
         self._diagnose = diagnose
         self._refusals = refusals
         self._fail_mode = fail_mode
-        self._orders = orders
-        self._spare_cycles = 0
         is_available = simulator.api_state.is_available
         self.running = {key: list(filter(is_available, pods)) for key, pods in workloads.items()}
         simulator.api_state.commit_claims()  # once, not in every fork
@@ -157,15 +152,11 @@ class RiskSearch(Generic[T]):
         self.objections: list[AdmissionResponse] = []
         """What admission has said against the restarts so far."""
         self.scale_ups = TrialScaleUps()
-        self.with_fewer_orders: list[DisruptionKind] = []
-        """The kinds so far with too many pods to repeat every tight trial."""
-        self.cuts: list[Cut] = []
-        """The repeats so far that were left out although they could fail the question."""
+        self.repeats = RepeatLimits(orders, self.running, fail_on, is_open, self._require_main_process)
 
     def impacts(self, kind: DisruptionKind, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
-        self._spare_cycles = _CYCLES_FOR_REPEATS
-        self._budget = OrderBudget(self._orders)
+        self.repeats.start_kind()
         pod_counts: Iterable[int] = ()
         if kind is DisruptionKind.NOW:
             yield from self._trial(Disruption(kind))
@@ -185,9 +176,7 @@ class RiskSearch(Generic[T]):
             )
             pods_on = self._simulator.api_state.pods_on
             pod_counts = (sum(not is_daemon_set_pod(pod) for pod in pods_on(nodes)) for nodes in domains.values())
-        self.cuts += self._budget.cuts
-        if not self._orders and (not self._can_repeat or max(pod_counts, default=0) > _MAX_REPEATED_PODS):
-            self.with_fewer_orders.append(kind)
+        self.repeats.finish_kind(kind, pod_counts)
 
     def _shared(
         self, title: str, run: Callable[[_Item], list[RiskImpact[T]]], items: Sequence[_Item], observer: Observer
@@ -209,10 +198,10 @@ class RiskSearch(Generic[T]):
         with closing(forked_map(run_elsewhere, range(len(items)), jobs)) as results:
             for done_count, (item, result) in enumerate(zip(items, results, strict=True)):
                 observer.progress(title, done_count, len(items))
-                if result is None or not result.holds_if(can_repeat=self._can_repeat):
+                if result is None or not result.holds_if(can_repeat=self.repeats.can_repeat):
                     yield from run(item)
                     continue
-                self._spare_cycles -= result.repeated_cycles
+                self.repeats.spare_cycles -= result.repeated_cycles
                 for scale_up in result.scale_ups:
                     self.scale_ups.add(scale_up, self._simulator.api_state.scale_up.unmodeled)
                 yield from result.impacts
@@ -221,17 +210,13 @@ class RiskSearch(Generic[T]):
         """A helper gets every `stride`th item, and guesses that the others use as much of the budget for repeats."""
         self._is_helper = True
         self.scale_ups.history.clear()
-        could_repeat = self._can_repeat
-        budget = self._spare_cycles
+        could_repeat = self.repeats.can_repeat
+        budget = self.repeats.spare_cycles
         result = None
         with suppress(_NeedsMainProcessError):
-            result = _HelperResult(run(), self.scale_ups.history, budget - self._spare_cycles, could_repeat)
-        self._spare_cycles = budget - stride * (budget - self._spare_cycles)
+            result = _HelperResult(run(), self.scale_ups.history, budget - self.repeats.spare_cycles, could_repeat)
+        self.repeats.spare_cycles = budget - stride * (budget - self.repeats.spare_cycles)
         return result
-
-    @property
-    def _can_repeat(self) -> bool:
-        return self._orders != 1 and bool(self._orders or self._spare_cycles > 0)
 
     def _require_main_process(self) -> None:
         if self._is_helper:
@@ -263,7 +248,12 @@ class RiskSearch(Generic[T]):
     def _domains(self, kind: DisruptionKind) -> dict[str, list[str]]:
         unit = FailureUnit.ZONES if kind is DisruptionKind.ZONE_LOSS else FailureUnit.NODES
         domains = failure_domains(self._simulator, unit)
-        return dict(sorted(domains.items())) if len(domains) > 1 else {}
+        if len(domains) < 2:
+            return {}
+        if self._pool and unit is FailureUnit.NODES:
+            nodes = self._simulator.api_state.nodes
+            domains = {node.name: [node.name] for node in nodes if pool_or_instance_type(node) == self._pool}
+        return dict(sorted(domains.items()))
 
     @cached_property
     def _workloads_by_node(self) -> dict[str, set[WorkloadKey]]:
@@ -305,7 +295,7 @@ class RiskSearch(Generic[T]):
         """Where each idle workload would run today. None if it has so little to spare that any loss can matter."""
         nodes: dict[WorkloadKey, set[str] | None] = {}
         is_small = len(self._simulator.api_state.nodes) <= _MAX_NODES_FOR_ALL_LOSSES
-        tries_all_losses = is_small or self._can_fail(RiskEffect.DEGRADED)
+        tries_all_losses = is_small or self.repeats.can_fail(RiskEffect.DEGRADED)
         for key in filter(self.is_idle, self.running):
             with self._fork() as fork:
                 meter = fork.measure_slack()
@@ -398,13 +388,12 @@ class RiskSearch(Generic[T]):
         stakes: dict[WorkloadKey, Stake] = {}
         excluded: set[WorkloadKey] = set()
         examined: set[WorkloadKey] = set()
-        order_count = 1
-        is_decisive = False
-        while len(runs) < order_count:
+        orders = PlannedOrders()
+        while not orders.are_done(runs):
             with self._fork() as fork:
                 if runs:
                     fork.api_state.order = EventOrder(len(runs))
-                elif self._orders != 1:
+                elif self.repeats.asked != 1:
                     fork.measure_slack().skips_hopeless_pods = True
                 earlier_reads = fork.api_state.order.read_count
                 result = self._simulate(disruption, fork)
@@ -415,12 +404,10 @@ class RiskSearch(Generic[T]):
                     examined |= pending
                     stakes = contest.stakes | stakes
                     excluded |= contest.excluded_by_rivals()
-                if len(runs) == 1 and self._orders != 1 and may_differ_in_other_orders(result, earlier_reads):
-                    order_count, is_decisive = self._planned_orders(disruption, result, contest)
+                if len(runs) == 1 and self.repeats.asked != 1 and may_differ_in_other_orders(result, earlier_reads):
+                    orders = self.repeats.plan(disruption, result, contest)
             if len(runs) > 1:
-                self._spare_cycles -= len(result.tasks)
-            if len(runs) == _ORDERS_WITH_NEW_NODES and not is_decisive and self._is_absorbed(disruption, runs):
-                break
+                self.repeats.spare_cycles -= len(result.tasks)
         observed = merged_orders(runs) if runs[1:] else runs[0]
         impacts = ShortageImpacts(disruption, observed, len(runs) > 1, stakes, self.running, self._is_open).revised()
         return [
@@ -429,44 +416,6 @@ class RiskSearch(Generic[T]):
             else impact
             for impact in impacts
         ]
-
-    def _planned_orders(self, disruption: Disruption, result: SimulationResult, contest: Contest) -> tuple[int, bool]:
-        """Return how many orders a tight trial gets, and whether it must get them all even if the first agree."""
-        is_cheap = self._can_repeat and len(result.tasks) <= _MAX_REPEATED_PODS
-        if self._orders or (is_cheap and not result.api_state.scale_up.nodes):
-            return self._orders or RISK_ORDERS, True
-        if not self._may_fail_in_other_orders(disruption, contest):
-            return RISK_ORDERS if is_cheap else 1, False
-        if is_cheap:
-            return RISK_ORDERS, True
-        self._require_main_process()
-        cycles = len(result.tasks)
-        return self._budget.take(disruption.title, RISK_ORDERS, cycles, is_roomy=result.is_roomy, if_cut=1), True
-
-    def _may_fail_in_other_orders(self, disruption: Disruption, contest: Contest) -> bool:
-        """Return whether only other orders can tell if a trial passes."""
-        if not self._can_fail(effect_of(disruption.kind, 0)):
-            return False
-
-        def could_fail(key: WorkloadKey, running: int) -> bool:
-            impact = RiskImpact[T](key, disruption, effect_of(disruption.kind, running), running, None, "possible")
-            return key in self.running and self._can_fail(impact.effect) and self._is_open(impact)
-
-        stakes = {} if disruption.workload else contest.stakes
-        if any(stake.fewest < stake.most and could_fail(key, stake.fewest) for key, stake in stakes.items()):
-            return False  # the shortage already rules out a plain pass
-        fewest = contest.fewest_running()
-        if disruption.workload and self.running[disruption.workload]:
-            fewest[disruption.workload] = 1  # a rollout can get stuck, but one new pod has the room of an old one
-        return any(could_fail(key, running) for key, running in fewest.items())
-
-    def _can_fail(self, effect: RiskEffect) -> bool:
-        return self.fail_on is not None and effect.rank <= self.fail_on.rank
-
-    def _is_absorbed(self, disruption: Disruption, runs: Sequence[Sequence[RiskImpact[T]]]) -> bool:
-        """Return whether an autoscaler has added nodes, so that every order so far has the same outcome."""
-        outcomes = {frozenset((impact.workload, impact.running) for impact in run) for run in runs}
-        return len(outcomes) == 1 and disruption in self.scale_ups.new_nodes
 
     def _trial(self, disruption: Disruption) -> list[RiskImpact[T]]:
         with self._simulator.fork() if disruption.kind is DisruptionKind.NOW else self._fork() as fork:

@@ -1,0 +1,136 @@
+"""Choose, group and rank the risks that the summary of `check` lists.
+
+Nothing here depends on fixes or on the groups that they merge, so every format has the same rows.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import get_args
+
+from msgspec import Struct
+
+from kschedctl.reports.check import sentences
+from kschedctl.reports.check.model import Check, WorkloadRisk
+from kschedctl.reports.grouping import grouped, rows_by_cells
+from kschedctl.reports.model import Caveat
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
+
+
+class RiskRow(Struct, frozen=True):
+    """The `risks` of different workloads, of each of which the other cells are true."""
+
+    event: str
+    effect: str
+    cause: str
+    risks: Sequence[WorkloadRisk]
+
+    @property
+    def first(self) -> WorkloadRisk:
+        """The risk that a step for this row serves. The others have the same event, effect and likelihood."""
+        return self.risks[0]
+
+
+def has_shared_shortage(report: Check) -> bool:
+    """Return whether several workloads compete for capacity, so that the story of one would not explain the rest."""
+    return len({risk.workload for risk in report.risks if risk.is_open and risk.lacks}) > 1
+
+
+def timing_doubt(report: Check, first: WorkloadRisk) -> Caveat | None:
+    """Return the doubt that stands for the first risk, if that is only possible. Its advice is then the first step."""
+    doubts = (caveat for caveat in report.cluster.caveats if caveat.is_open and caveat.code == "order-dependent")
+    return next(doubts, None) if report.verdict == "unknown" and first.may_fail(report.fail_on) else None
+
+
+def risk_rows(report: Check) -> list[RiskRow]:
+    """Return the open risks, the most urgent first. What is stuck now takes one row, unless that is all."""
+    return _ranked(report, _rows(report, _listed_risks(report)))
+
+
+def by_design_rows(report: Check) -> list[RiskRow]:
+    """Return the workloads that would stay down because of how they are built."""
+    return _rows(report, sentences.worst_by_workload(report.down_by_design))
+
+
+def _rows(report: Check, risks: Sequence[WorkloadRisk]) -> list[RiskRow]:
+    stuck_causes = {_cause(report, risk) for risk in risks if risk.event is DisruptionKind.NOW}
+    joins_stuck = len(stuck_causes) > 1 and any(risk.event is not DisruptionKind.NOW for risk in risks)
+
+    def cells(risk: WorkloadRisk) -> tuple[str, str, str]:
+        cause = "see kschedctl explain" if joins_stuck and risk.event is DisruptionKind.NOW else _cause(report, risk)
+        return sentences.DISRUPTION_LABELS[risk.event], sentences.effect_label(risk), cause
+
+    return [RiskRow(*shown, sentences.worst_by_workload(own)) for shown, own in rows_by_cells(risks, cells).items()]
+
+
+def _cause(report: Check, risk: WorkloadRisk) -> str:
+    return sentences.short_cause(risk, report.groups[risk.group])
+
+
+def _listed_risks(report: Check) -> list[WorkloadRisk]:
+    """Leave out what follows from another risk, and the rare victims of a shortage unless they may be down."""
+    risks = [risk for risk in report.risks if risk.is_open]
+    implied = {
+        id(risk)
+        for own in grouped(risks, lambda risk: risk.workload)
+        for index, risk in enumerate(own)
+        if any(_implies(other, risk) for other in own[:index])
+    }
+    shortages = {(risk.event, risk.pool) for risk in risks if risk.lacks and risk.likelihood != "possible"}
+
+    def is_rare_victim(risk: WorkloadRisk) -> bool:
+        is_mild = risk.effect.rank > max(RiskEffect.DOWN.rank, report.fail_on.rank)
+        has_row = bool(risk.lacks) and (risk.event, risk.pool) in shortages
+        return has_row and is_mild and risk.likelihood == "possible"
+
+    return [risk for risk in risks if id(risk) not in implied and not is_rare_victim(risk)]
+
+
+def _implies(first: WorkloadRisk, second: WorkloadRisk) -> bool:
+    """Return whether a workload's first risk has the cause of its second, and is as frequent, as bad and as likely."""
+    if any(own > other for own, other in zip(_ranks(first), _ranks(second), strict=True)):
+        return False
+    if first.event is DisruptionKind.NOW and first.running and second.effect is RiskEffect.DOWN:
+        return False
+    if (first.event, second.event) == (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN):
+        lack_a_node = all(risk.lacks or risk.cause.code in set(CauseCode) for risk in (first, second))
+        if lack_a_node and not set(second.targets).isdisjoint(first.targets):
+            return True
+    if first.lacks or second.lacks:  # each event needs another number of nodes
+        return bool(first.lacks and second.lacks) and (first.event, first.pool) == (second.event, second.pool)
+    return first.cause.code == second.cause.code
+
+
+def _ranks(risk: WorkloadRisk) -> tuple[int, int, int]:
+    return risk.effect.rank, list(DisruptionKind).index(risk.event), get_args(Likelihood).index(risk.likelihood)
+
+
+def _ranked(report: Check, rows: Sequence[RiskRow]) -> list[RiskRow]:
+    """Lead with what decides the verdict. Beside the risks of other workloads, what is stuck now comes last."""
+    deciding = report.failing or [risk for risk in report.risks if risk.may_fail(report.fail_on)]
+    # Many clusters have no room for a zone, and chance picks the victims. That leads only if nothing else decides.
+    firm = [risk for risk in deciding if risk.likelihood == "certain" or not _is_zone_shortage(risk)]
+    leading = set(map(id, firm or deciding))
+    stuck = {risk.workload for risk in report.failing if risk.event is DisruptionKind.NOW}
+    has_others = any(risk.workload not in stuck for row in rows for risk in row.risks)
+    sizes = Counter((row.event, row.cause) for row in rows for _ in row.risks)
+
+    def urgency(row: RiskRow) -> tuple[int, ...]:
+        risk = row.first
+        return (
+            risk.event is DisruptionKind.NOW and has_others,
+            id(risk) not in leading,
+            _is_zone_shortage(risk),
+            risk.likelihood == "possible" and not _is_zone_shortage(risk),
+            *_ranks(risk),
+            -sizes[row.event, row.cause],
+        )
+
+    by_event = grouped(sorted(rows, key=urgency), lambda row: (id(row.first) in leading, row.event))
+    return [row for same in by_event for row in same]
+
+
+def _is_zone_shortage(risk: WorkloadRisk) -> bool:
+    return risk.event is DisruptionKind.ZONE_LOSS and bool(risk.lacks)

@@ -1,0 +1,125 @@
+"""The rows, the total and the first step of `check` agree with its data, in every format."""
+
+import re
+
+import pytest
+
+from kschedctl.operations.check import fixes
+from kschedctl.reports.check import overview
+from kschedctl.reports.check.rows import risk_rows
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cases import labeled
+from tests.support.check_clusters import app, checked, crowded, generated, nodes, running, write
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+MEANINGS = {
+    "stuck": ("stuck", "certain"),
+    "down": ("down", "certain"),
+    "likely down": ("down", "likely"),
+    "may be down": ("down", "possible"),
+    "interrupted": ("interrupted", "certain"),
+    "degraded": ("degraded", "certain"),
+    "likely degraded": ("degraded", "likely"),
+    "may degrade": ("degraded", "possible"),
+    "blocks drain": ("blocks-maintenance", "certain"),
+    "likely blocks drain": ("blocks-maintenance", "likely"),
+    "may block drain": ("blocks-maintenance", "possible"),
+}
+ABANDONED = [*app("typo", "", pod={"nodeSelector": {"pool": "genral"}}), *app("huge", "", cpu=90_000)]
+BLOCKED_DRAIN = [*nodes(), *app("api", "a1", "b1"), m.pdb("api", minAvailable=2)]
+CLUSTERS = {
+    "abandoned": [*BLOCKED_DRAIN, *ABANDONED],
+    "only-stuck": [*nodes(), *ABANDONED],
+    "one-fix": [
+        *(labeled(node, {"tier": "front-end"}) for node in nodes()),
+        *app("cart", "a1", "b1", pod={"nodeSelector": {"tier": "frontend"}}),
+        *app("web", "a2", "", pod={"nodeSelector": {"tier": "frontend", "pool": "general"}}),
+    ],
+    **{f"crowded-{seed}": crowded(seed) for seed in range(3)},
+    **{f"generated-{seed}": generated(seed)[1] for seed in range(8)},
+}
+
+
+def screen(*options):
+    return cli.run("check", "-c", "cluster.json", "--jobs", "1", *options).stdout
+
+
+@pytest.mark.slow("abandoned", "generated-1")
+@pytest.mark.parametrize("name", CLUSTERS)
+def test_rows_and_totals_agree_with_the_risks(name, tmp_path):
+    report = checked(tmp_path, *CLUSTERS[name])
+    risks = [risk for risk in report.risks if risk.is_open]
+    rows = risk_rows(report)
+    members = {}
+    for row, shown in zip(rows, overview.risk_table(report, rows).rows, strict=True):
+        event, effect, names, _ = map(str, shown.cells)
+        claim = (event.replace(" ", "-"), *MEANINGS[effect])
+        workloads = {risk.workload for risk in row.risks}
+        members.setdefault(effect, set()).update(workloads)
+        assert workloads <= {risk.workload for risk in risks if (risk.event, risk.effect, risk.likelihood) == claim}
+        assert names.count("/") + int(names.partition("+")[2] or 0) == len(workloads)
+
+    for effect in ("stuck", "down"):
+        expected = {risk.workload for risk in risks if (risk.effect, risk.likelihood) == MEANINGS[effect]}
+        assert members.get(effect, set()) == expected
+    omitted = {risk.workload for risk in risks}.difference(*members.values())
+    assert all(risk.likelihood == "possible" and risk.effect != "down" for risk in risks if risk.workload in omitted)
+    assert sum(map(int, re.findall(r"(\d+) more", "".join(overview.explanations(report, rows))))) == len(omitted)
+    if rows:
+        first = members.get("stuck") or members[rows[0].effect]
+        assert overview.total(report, rows).startswith(f"{len(first)} of {len(report.workloads)} ")
+
+
+@pytest.mark.slow("only-stuck")
+@pytest.mark.parametrize("name", CLUSTERS)
+def test_summary_is_the_same_with_all_fixes(name, tmp_path):
+    write("cluster.json", *CLUSTERS[name])
+    (tmp_path / "saved.json").write_text(screen("-o", "json"))
+    screens = (screen(), cli.run("view", "saved.json", "-o", "table").stdout)
+
+    direct, saved = (re.sub(r"kschedctl .*-o wide", "", text) for text in screens)
+    assert direct == saved
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [("", 2), ("-o name", 0), ("-o json", 3), ("-o wide", 3), ("-o html", 3), ("--save-fix f", 3)],
+)
+def test_search_for_fixes_ends_with_what_is_shown(options, count, monkeypatch):
+    """The summary needs a second fix to tell that the causes are not one problem."""
+    searches = []
+    search = fixes.fixes_for_group
+    monkeypatch.setattr(fixes, "fixes_for_group", lambda *call: searches.append(call) or search(*call))
+    write("cluster.json", *CLUSTERS["abandoned"])
+    screen(*options.split())
+
+    assert len(searches) == count
+
+
+def test_stuck_workloads_share_the_last_row(tmp_path):
+    rows = risk_rows(checked(tmp_path, *CLUSTERS["abandoned"]))
+
+    assert [(row.event, len(row.risks)) for row in rows] == [("drain", 1), ("now", 2)]
+
+
+@pytest.mark.slow
+def test_outage_after_a_zone_loss_is_diagnosed_at_any_limit(tmp_path, monkeypatch):
+    lone = running(m.stateful_set("cache", 1, m.pod_spec(100), zonal=True), "a1")
+    cluster = [*nodes(), *lone, *running(m.stateful_set("db", 2, m.pod_spec(100), zonal=True), "b1", "b2")]
+    (expected,) = checked(tmp_path, *cluster).failing
+    monkeypatch.setattr("kschedctl.operations.shared.diagnosis.risk_causes._MAX_DIAGNOSES", 0)
+    monkeypatch.setattr("kschedctl.reports.simulate.pending_inspection._MAX_PODS_READ", 1)
+
+    assert checked(tmp_path, *cluster).failing == [expected]
+
+
+def test_pass_names_what_stays_down_by_design_and_keeps_its_pools():
+    databases = (running(m.stateful_set(name, 1, m.pod_spec(100), zonal=True), "a1") for name in ("pg", "redis"))
+    write("cluster.json", *nodes(), *(obj for objects in databases for obj in objects))
+    text = screen("--fail-mode", "gone", "--allow-caveat", "kind-absent", "--strict-caveats")
+
+    assert text.startswith("!")
+    assert text.index("shop/pg, shop/redis") < text.index("AFTER A NODE LOSS")
