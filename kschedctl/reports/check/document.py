@@ -10,7 +10,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
-from kschedctl.reports.check.rows import risk_rows
+from kschedctl.reports.check.rows import RiskRow, risk_rows
 from kschedctl.reports.check.subject import is_one_problem, with_risks
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
@@ -45,8 +45,8 @@ def documents(reports: Iterable[Check], context: DocumentContext) -> Iterator[Re
             changes=report.cluster.changes,
             build_charts=partial(_pool_charts, report),
             key_figures=list(overview.key_figures(report)),
-            blocks=list(_blocks(report)),
-            screen_blocks=list(_screen_blocks(report)),
+            blocks=list(_blocks(report, rows)),
+            screen_blocks=list(_screen_blocks(report, rows)),
         )
         yield with_risks(document, report, rows, context)
 
@@ -57,18 +57,20 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
         yield from report.causes()
 
 
-def _screen_blocks(report: Check) -> Iterator[Block]:
-    """Yield when the only cause strikes. Without any risk, say what the pass rests on."""
+def _screen_blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
+    """Yield when the only problem strikes. Without any risk, say what the pass rests on."""
     if is_one_problem(report):
-        yield _disruption_table(report)
-    if report.main_risks:
+        yield overview.risk_table(report, rows) if len({row.cause for row in rows}) > 1 else _disruption_table(report)
+    if rows:
         return
     yield from _uncounted_blocks(report, with_expected=not report.down_by_design)  # the headline counts those
     if report.pools:
         yield _pool_table(report)
 
 
-def _blocks(report: Check) -> Iterator[Block]:
+def _blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
+    if is_one_problem(report):
+        yield overview.risk_table(report, rows)
     yield from _uncounted_blocks(report)
     yield FactList.from_pairs([("assumes", sentences.fail_mode_text(report.fail_mode))])
     yield from _matrix_blocks(report)

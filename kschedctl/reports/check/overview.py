@@ -65,8 +65,8 @@ def _lacks_spare_node(risk: WorkloadRisk) -> bool:
 def risk_table(report: Check, rows: Sequence[RiskRow], min_names: int = 1) -> Table:
     """Lay out the rows."""
     columns = [Column("event", CellKind.NAME), Column("effect", CellKind.NAME), Column("workloads"), Column("cause")]
-    cells = ([row.event, effect_cell(report, row.first), _names(row, min_names), row.cause] for row in rows)
-    return Table(columns, list(map(Row, cells)), "row", UNLIMITED)
+    shown = [Row([row.event, effect_cell(report, row.first), _names(row, min_names), row.cause]) for row in rows]
+    return Table(columns, shown, "row", UNLIMITED)
 
 
 def _names(row: RiskRow, min_names: int) -> str:

@@ -108,17 +108,19 @@ def _ranks(risk: WorkloadRisk) -> tuple[int, int, int]:
 
 
 def _ranked(report: Check, rows: Sequence[RiskRow]) -> list[RiskRow]:
-    """Lead with what decides the verdict. What is stuck now is known already, and comes last."""
+    """Lead with what decides the verdict. Beside the risks of other workloads, what is stuck now comes last."""
     deciding = report.failing or [risk for risk in report.risks if risk.may_fail(report.fail_on)]
     # Many clusters have no room for a zone, and chance picks the victims. That leads only if nothing else decides.
     firm = [risk for risk in deciding if risk.likelihood == "certain" or not _is_zone_shortage(risk)]
     leading = set(map(id, firm or deciding))
+    stuck = {risk.workload for risk in report.failing if risk.event is DisruptionKind.NOW}
+    has_others = any(risk.workload not in stuck for row in rows for risk in row.risks)
     sizes = Counter((row.event, row.cause) for row in rows for _ in row.risks)
 
     def urgency(row: RiskRow) -> tuple[int, ...]:
         risk = row.first
         return (
-            risk.event is DisruptionKind.NOW,
+            risk.event is DisruptionKind.NOW and has_others,
             id(risk) not in leading,
             _is_zone_shortage(risk),
             risk.likelihood == "possible" and not _is_zone_shortage(risk),

@@ -29,29 +29,34 @@ _NAMED_OUTAGES: Final = 6
 
 
 def is_one_problem(report: Check) -> bool:
-    """Return whether the headline can state the only cause, so that the report needs no overview."""
-    causes = {risk.group for risk in report.risks if risk.is_open}
-    return len(causes) == 1 and report.verdict != "unknown" and not has_shared_shortage(report)
+    """Return whether the report is about one cause or one workload, so that it needs no overview."""
+    risks = [risk for risk in report.risks if risk.is_open]
+    is_one = 1 in (len({risk.group for risk in risks}), len({risk.workload for risk in risks}))
+    return is_one and report.verdict != "unknown" and not has_shared_shortage(report)
 
 
 def with_risks(
     document: ReportDocument, report: Check, rows: Sequence[RiskRow], context: DocumentContext
 ) -> ReportDocument:
-    """Lead with the only cause, or else with a total and a table, even if all is too mild to fail the check."""
+    """Lead with the only problem, or else with a total and a table, even if all is too mild to fail the check."""
     subject = _subject(report, rows)
     answer = Answer.of(report, [])
     if not rows and report.down_by_design:
         return _with_outages_by_design(document, subject, report, context)
     if not rows:
         return with_diagnostic(document, subject, answer, context)
-    if is_one_problem(report):
-        return with_diagnostic(document, *_one_problem(subject, answer, report), context)
     listed = [risk for row in rows for risk in row.risks]
     groups = grouped([*listed, *report.main_risks], lambda risk: risk.group)
     causes = addressed([_statement(*_diagnosis(report, risks)) for risks in groups], report.cluster)
-    if not timing_doubt(report, rows[0].first):
-        causes[0] = replace(causes[0], step=None)  # it is the next step
-    document = with_diagnostic(document, *_overview(subject, answer, report, rows), context)
+    if is_one_problem(report):
+        is_one_workload = len({risk.workload for risk in listed}) == 1
+        subject, answer = _one_problem(subject, answer, report, listed[:1] if is_one_workload else report.main_risks)
+        del causes[0]
+    else:
+        subject, answer = _overview(subject, answer, report, rows)
+        if not timing_doubt(report, listed[0]):
+            causes[0] = replace(causes[0], step=None)  # it is the next step
+    document = with_diagnostic(document, subject, answer, context)
     diagnostic = document.diagnostic
     assert diagnostic is not None
     return replace(document, diagnostic=replace(diagnostic, other_causes=[*diagnostic.unlisted_causes, *causes]))
@@ -100,8 +105,9 @@ def _is_plain_note(caveat: Caveat) -> bool:
     return caveat.prominence is Prominence.NORMAL and not needs_attention
 
 
-def _one_problem(subject: ScreenSubject, answer: Answer, report: Check) -> tuple[ScreenSubject, Answer]:
-    risks = report.main_risks
+def _one_problem(
+    subject: ScreenSubject, answer: Answer, report: Check, risks: Sequence[WorkloadRisk]
+) -> tuple[ScreenSubject, Answer]:
     if report.failing:
         answer = replace(_answer_for(report, risks), caveats=answer.caveats)
         return replace(subject, state=partial(_state, risks)), answer
