@@ -97,7 +97,8 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         allows_estimates: Report `drainable_estimate` in place of `drainable`, which takes longer. Report neither if
             the documents show a safe plan instead.
         except_pinned: Let pods that are pinned to a lost node or zone stay pending.
-        prefers_safe_plan: Return the safe plan alone if it removes a node, with an estimate of the bare minimum.
+        prefers_safe_plan: Allow the safe plan alone as the result, with an estimate of the bare minimum. It is
+            `possible` if either plan removes a node.
     """
 
     catalogue: str | None = None
@@ -284,9 +285,12 @@ class _ShrinkPlanner:
 
     def safe_report_alone(self) -> Consolidation | None:
         """Return the safe plan with an estimated minimum, or None if the exit code needs a verified one."""
-        if not (self._estimated_minimum and self._tolerance_to_keep and self._safe.result.removals):
+        if not (self._estimated_minimum and self._tolerance_to_keep):
             return None
         result = self._safe.result
+        rests_on_minimum = not (result.removals or self._question.survive_as_today)
+        if rests_on_minimum and not self._removals.can_remove(self._estimated_minimum[0]):
+            return None
         savings = sum(self._removals.prices[name] for name in self._estimated_minimum)
         bare = BareMinimum(
             nodes=len(self._today.api_state.nodes) - len(self._estimated_minimum),
@@ -296,7 +300,8 @@ class _ShrinkPlanner:
         )
         saves_more = round(savings - result.savings, 6) > 0
         report = self._report_of_safe_plan(bare if saves_more else None)
-        return None if report.verdict == "no" else report
+        report = replace(report, possible=True) if rests_on_minimum else report
+        return report if self._question.survive_as_today or report.verdict != "no" else None
 
     def safe_report(self, report: Consolidation) -> Consolidation | None:
         """Return the plan that keeps today's safety, given the `report` of the bare minimum."""

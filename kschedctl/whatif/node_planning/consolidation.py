@@ -272,6 +272,11 @@ class NodeRemovals:
         simulator, _, prices = self._candidates(self._session, requirements)
         return RemovalProposal(simulator, prices, requirements.survival).nodes()
 
+    def can_remove(self, node: str) -> bool:
+        """Verify the removal of one node, if none has to be spare."""
+        check = RemovalCheck(self._options, FailureTolerance(), RestartCheck(self.simulation.simulator))
+        return check.run(self._session, [node])[0] is not None
+
     def search(
         self, requirements: ConsolidationRequirements, inspector: DecisionInspector | None, observer: Observer
     ) -> ConsolidationResult:

@@ -16,6 +16,7 @@ from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.benchmarks.unseen_orders import failures
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, labeled
 from tests.support.check_clusters import running, write
@@ -102,6 +103,13 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
     removed = [node.name for node in shown.nodes]
     assert sorted([*removed, *(name for group in shown.stays for name in group.nodes)]) == sorted(ZONES)
     assert list(failures(cluster.session, [], removed)) == []
+
+
+@pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
+def test_screen_and_json_have_the_same_exit_code(replicas, codes):
+    case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])
+    for options, code in zip(([], ["--survive", "today"]), codes, strict=True):
+        assert [cli.run(*case.arguments, *options, "-o", form).code for form in ("table", "json")] == [code, code]
 
 
 @pytest.mark.slow
