@@ -109,7 +109,7 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
 def test_screen_and_json_have_the_same_exit_code(replicas, codes):
     case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])
     for options, code in zip(([], ["--survive", "today"]), codes, strict=True):
-        assert [cli.run(*case.arguments, *options, "-o", form).code for form in ("table", "json")] == [code, code]
+        assert (case.run(*options).exit_code, cli.run(*case.arguments, *options).exit_code) == (code, code)
 
 
 @pytest.mark.slow
