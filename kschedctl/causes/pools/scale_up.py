@@ -31,6 +31,7 @@ from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, remove_op, split_pointer
 from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.node_group_members import pool_of_group
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU
@@ -70,6 +71,14 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     def text(self) -> str:
         """See `BlockCause.text`."""
         return self.symptom.text() if _has_faulty_nodes(self.symptom) else self._pool_text()
+
+    def shared_text(self) -> str:
+        """See `BlockCause.shared_text`."""
+        reason = self.reason
+        if _has_faulty_nodes(self.symptom) or reason.autoscaler == AutoscalerName.KARPENTER or not reason.limits:
+            return ""
+        limit = reason.limits[0]
+        return "" if limit.cluster_wide else f"pool {pool_of_group(reason.pool)} has a maximum size of {limit.maximum}"
 
     def _pool_text(self) -> str:
         """Say why the pool adds no node. If the pool has reached limits, name the first."""

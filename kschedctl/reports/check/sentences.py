@@ -222,7 +222,7 @@ def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
     """Name a cause in a few words, for a table."""
     if risk.lacks:
         return _shortage_text(risk)
-    text = risk.cause.reason or group.facts[0]
+    text = risk.cause.shared_reason or risk.cause.reason or group.facts[0]
     if risk.root:
         text = f"waits for {short_name(risk.root.workload)}"
     if risk.cause.code == CauseCode.INSUFFICIENT_RESOURCE:

@@ -96,7 +96,9 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
         (late if blocker.workloads and not effects else early).append(cause)
     groups = taking_turns(_with_equal_causes(entries), lambda group: _root_cause(group[0]).type)
     causes = [_of_workloads(group, subject, blockers) for group in groups]
-    return [*early, *causes, *late, *map(StatedCause, subject.failures)]
+    causes += late
+    failures = list(map(StatedCause, subject.failures))
+    return [*early, *causes[:1], *failures[:1], *causes[1:], *failures[1:]]
 
 
 def _follows_from(entry: Blocked, blocker: Caveat) -> bool:

@@ -36,7 +36,7 @@ def with_fact_tables(
     def fact_tables(*, is_screen: bool) -> list[Block]:
         tables = [
             _evictions_table(answer.blocked),
-            _new_nodes_table(title_of(entry.workload), facts, answer, document.nodes, is_screen=is_screen),
+            _new_nodes_table(facts, _refusals(title_of(entry.workload), answer), document.nodes, is_screen=is_screen),
             _pods_table(facts, is_screen=is_screen),
             records_table(records, evidence, is_screen=is_screen),
         ]
@@ -55,11 +55,13 @@ def with_fact_tables(
     return replace(document, blocks=[*whole, *others], fact_count=len(whole))
 
 
-def with_refusals(document: ReportDocument, answer: Answer) -> ReportDocument:
-    """Add why the autoscalers add no node to an overview, which has no other facts of single workloads."""
+def with_refusals(document: ReportDocument, answer: Answer, served: Blocked | None) -> ReportDocument:
+    """Add why the autoscalers add no node to an overview. Its screen has that only for the workload of its step."""
+    workload = title_of(served.workload) if served else ""
 
     def extended(blocks: Sequence[Block], *, is_screen: bool) -> Sequence[Block]:
-        table = _new_nodes_table("", WorkloadFacts(), answer, document.nodes, is_screen=is_screen)
+        refusals = _refusals("", answer, only_for=workload if is_screen else None)
+        table = _new_nodes_table(WorkloadFacts(), refusals, document.nodes, is_screen=is_screen)
         return [table, *blocks] if table.rows else blocks
 
     if document.screen_blocks is not None:
@@ -85,11 +87,11 @@ def _evictions_table(entries: Sequence[Blocked]) -> Table:
 
 
 def _new_nodes_table(
-    workload: str, facts: WorkloadFacts, answer: Answer, nodes: Sequence[LocatedNode], *, is_screen: bool
+    facts: WorkloadFacts, refusals: Iterable[tuple[str, str]], nodes: Sequence[LocatedNode], *, is_screen: bool
 ) -> Table:
     """Tabulate the nodes under way, and each refusal by an autoscaler. Those for other workloads come last."""
     pairs = [(node.pool, _under_way_text(node)) for node in facts.under_way]
-    pairs += dict.fromkeys((group_title(group, nodes), text) for group, text in _refusals(workload, answer))
+    pairs += dict.fromkeys((group_title(group, nodes), text) for group, text in refusals)
     rows = [
         Row([NodeNames.from_names(pools), clipped_message(text) if is_screen else text])
         for text, pools in group_pairs((text, pool) for pool, text in pairs).items()
@@ -98,11 +100,12 @@ def _new_nodes_table(
     return Table(columns, rows, "autoscaler result", FACT_ROW_LIMITS)
 
 
-def _refusals(workload: str, answer: Answer) -> Iterable[tuple[str, str]]:
+def _refusals(workload: str, answer: Answer, *, only_for: str | None = None) -> Iterable[tuple[str, str]]:
     """Return each pool's distinct answers, with the first workload and scenario to get each."""
     refusals: dict[tuple[str | None, str], tuple[str, str]] = {}
     for scenario, cluster in [("", answer.cluster), *answer.other_clusters]:
         groups = cluster.scale_up.no_node if cluster and cluster.scale_up else []
+        groups = [group for group in groups if only_for is None or only_for in group.workloads]
         for group in sorted(groups, key=lambda group: workload not in group.workloads):
             scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
             scope += scenario and f' in scenario "{scenario}"'

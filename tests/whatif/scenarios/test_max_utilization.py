@@ -7,7 +7,7 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import job, web
+from tests.support.cases import Case, job, web
 from tests.support.check_clusters import app
 from tests.support.own_formats import scenario
 
@@ -128,3 +128,10 @@ def test_new_nodes_count_for_their_pool(autoscaler, share, passes):
     result = cli.run("gate", *inputs, "--autoscale", "--no-fixes", "--max-utilization", f"cpu={share}")
 
     assert result.passed == passes
+
+
+def test_many_blocked_workloads_do_not_hide_an_exceeded_limit():
+    lost = [m.deployment(name, 1, m.pod_spec(1, nodeSelector={name: "x"})) for name in "abcdefghijkl"]
+    case = Case(f"{LIMIT} --no-fixes -f m.json", [*POOLS, *TRAINER], m=[web(**TOLERANT), *lost])
+    assert not limit_of(case.run())["passed"]
+    assert "85%" in cli.run(*case.arguments).stdout
