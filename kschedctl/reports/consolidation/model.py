@@ -93,7 +93,7 @@ class StayingNodes(ReportObject, frozen=True):
     text: Annotated[str, doc("The reason in a sentence.")]
     nodes: Annotated[list[str], doc("The nodes.")]
     pods: Annotated[list[str], doc("The pods responsible.")]
-    tried: Annotated[bool, doc("False if `hold` is that of another node of the same pool, size and zone.")] = True
+    tried: Annotated[bool, doc("False if `hold` is that of another node of the same pool and size.")] = True
 
 
 class ClusterSize(ReportObject, frozen=True):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import cache, partial
+from itertools import chain
 from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
@@ -29,8 +30,8 @@ from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepRea
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 
 _LOSSES_FOR_A_REASON: Final = 3
-_WORTH_A_TRIAL: Final = 0.02
-"""The share of the remaining cost that further nodes must save to justify another verification."""
+_NOTABLE_SHARE: Final = 0.02
+"""The share of a cluster that further nodes must save to justify uneven zones, or another verification."""
 _SHARED_REASONS: Final = (KeepReasonCode.FAILURE, KeepReasonCode.RESTART)
 """These come from the capacity that is left, and not from the pods of one node."""
 
@@ -47,6 +48,7 @@ class RemovalProposal:
         candidates: The nodes with a price, in the order of preference.
         stuck: Those that the model cannot empty even if all others stay.
         risk: See `RiskEstimator.risk_of_removal`.
+        limits: For each node at which `nodes` has stopped, the risk of removing it too, in a number of orders.
     """
 
     def __init__(self, today: Simulator, prices: Mapping[str, float], tolerance: FailureTolerance) -> None:
@@ -59,6 +61,7 @@ class RemovalProposal:
         estimator = RiskEstimator(today, model, tolerance)
         self.risk = cache(estimator.risk_of_removal)
         self.candidates = sorted(prices, key=lambda name: (self._effort([name]), -model.row_of[name]))
+        self.limits: dict[str, Callable[[int], EstimatedRisk | None]] = {}
         self.stuck = set(estimator.stuck_nodes(self.candidates))
 
     def nodes(self) -> list[str]:
@@ -72,17 +75,28 @@ class RemovalProposal:
         kinds.sort(key=lambda names: -self.prices[names[0]] / model.size[0, model.row_of[names[0]]])
         chosen: list[str] = []
         for names in kinds:
-            while order := self._largest_zone_first(names, chosen):
-                count = self._removable_count(order, chosen)
-                chosen += order[:count]
-                # The next node may fail only because its zone has no more to spare.
-                full_zones = set(map(self._zone_of, order[count : count + 1]))
-                names = [name for name in order[count:] if self._zone_of(name) not in full_zones]
+            even, *uneven = self._by_open_zones(names, tuple(chosen))
+            further = list(chain(*uneven))
+            # Resizing a pool keeps its zones even. The two plans differ only if that saves notably more.
+            chosen += [*even, *further] if len(further) > max(_NOTABLE_SHARE * len(model.names), 1) else even
         return chosen
 
-    def _removable_count(self, order: Sequence[str], chosen: Sequence[str]) -> int:
+    def _by_open_zones(self, names: Sequence[str], gone: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
+        """Yield the nodes that can go from all zones in turn, and then from those that have more to spare."""
+        while True:
+            order = tuple(self._largest_zone_first(names, gone))
+            count = self._removable_count(order, gone) if order else 0
+            yield order[:count]
+            if count == len(order):
+                return
+            needed = order[count]
+            self.limits[needed] = partial(self.risk, gone, order[: count + 1])
+            gone += order[:count]
+            names = [name for name in order[count:] if self._zone_of(name) != self._zone_of(needed)]
+
+    def _removable_count(self, order: tuple[str, ...], gone: tuple[str, ...]) -> int:
         def risk_with(orders: int, kept: int) -> EstimatedRisk | None:
-            return self.risk(tuple(chosen), tuple(order[: len(order) - kept]), orders)
+            return self.risk(gone, order[: len(order) - kept], orders)
 
         orders = MANY_ORDERS if self._needs_margin else FEW_ORDERS
         if risk_with(FEW_ORDERS, len(order) - 1) or risk_with(orders, len(order) - 1):
@@ -154,7 +168,7 @@ class VerifiedRemovals:
                 self._rejected |= {name: reason for name in further_nodes for reason in rejected.values()}
             further_nodes = self._explain_kept_nodes()
             open_nodes = [name for name, reason in self.reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]
-            saves_little = self._price_of(open_nodes) < _WORTH_A_TRIAL * self._price_of(list(self.reasons))
+            saves_little = self._price_of(open_nodes) < _NOTABLE_SHARE * self._price_of(list(self.reasons))
             if not further_nodes or self.trials >= max_trials or (self.drained and saves_little):
                 return
 
@@ -165,16 +179,18 @@ class VerifiedRemovals:
         """Find the `reasons`, and return a node of each pool, size and zone that nothing is known to keep."""
         proposal = self._proposal
         removed = list(self._removed)
+        cluster = self._session.cluster
         shared: dict[Hashable, KeepReason] = {}
         self.reasons = {}
-        for name in sorted(proposal.candidates, key=lambda name: name not in self._rejected):
+        for name in dict.fromkeys([*self._rejected, *proposal.limits, *proposal.candidates]):
             if name in removed:
                 continue
-            kind = node_kind(self._session.cluster, name), name in proposal.stuck
+            kind = pool_and_size(cluster, name), name in proposal.stuck
+            kind_in_zone = node_kind(cluster, name)
             if name in self._rejected:
                 reason = self._rejected[name]
-            elif kind in shared:
-                reason = shared[kind].for_similar_node()
+            elif similar := shared.get(kind) or shared.get(kind_in_zone):
+                reason = similar.for_similar_node()
             elif proposal.scale_down_rules.keeps_minimum_sizes(name, removed):
                 reason = self._reason_to_keep(name)
             else:
@@ -182,7 +198,8 @@ class VerifiedRemovals:
             self.reasons[name] = reason
             if reason is SEARCH_LIMIT_REACHED:
                 removed.append(name)
-            if reason is SEARCH_LIMIT_REACHED or reason.code in _SHARED_REASONS:
+                shared[kind_in_zone] = reason
+            elif reason.code in _SHARED_REASONS:
                 shared.setdefault(kind, reason)
         return removed[len(self._removed) :]
 
@@ -193,7 +210,8 @@ class VerifiedRemovals:
             fork.reporting = ReportingOptions(self._inspector)
             if reason := eviction_reason(fork, name):
                 return reason
-            if (risk := self._proposal.risk(tuple(self._removed), (name,), MANY_ORDERS)) is None:
+            risk_in = self._proposal.limits.get(name) or partial(self._proposal.risk, tuple(self._removed), (name,))
+            if (risk := risk_in(MANY_ORDERS)) is None:
                 return SEARCH_LIMIT_REACHED
             with without_nodes(fork, [name]) as smaller:
                 for node in risk.lost_nodes[:_LOSSES_FOR_A_REASON]:

@@ -83,7 +83,7 @@ class KeepReason(Struct, frozen=True):
         pods: The pods involved.
         inspection: What `inspect` returned for the first of them.
         own_nodes: The other nodes that this pod is meant for. Only their rejections explain why it stays.
-        is_tried: False if the code is that of another node of the same pool, size and zone.
+        is_tried: False if the code is that of another node of the same pool and size.
     """
 
     code: KeepReasonCode

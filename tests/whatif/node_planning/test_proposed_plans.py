@@ -113,6 +113,20 @@ def test_screen_and_json_have_the_same_exit_code(replicas, codes):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
+def test_both_plans_leave_as_many_nodes(seed):
+    sizes = {pool_size(safe_plan(command, mixed(seed))) for command in ("--shrink", "--replace-pool general=medium")}
+    assert len(sizes) == 1
+
+
+def test_full_zone_does_not_keep_the_nodes_of_other_zones():
+    in_a = [name for name, zone in ZONES.items() if zone == "a"]
+    zonal = app("zonal", [*in_a, *in_a[:2]], 1500, nodeSelector={m.ZONE: "a"})
+    report = safe_plan("--shrink", [*zonal, *app("web", list(ZONES), 10)], "--orders 1")
+    assert {node["name"] for node in report["nodes"]} == ZONES.keys() - in_a
+
+
+@pytest.mark.slow
 @both_plans
 def test_other_processes_find_the_same_plan(command):
     assert safe_plan(command, mixed(1), "--jobs 2") == safe_plan(command, mixed(1), "--jobs 1")
