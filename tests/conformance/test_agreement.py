@@ -76,7 +76,7 @@ def test_table_shows_expected_and_actual_values_of_differences(scenario):
     text = "".join(
         table_pieces([count(scenario, (RIGHT, RIGHT), (RIGHT, WRONG)).report(1)], DisplayOptions(unicode=False))
     )
-    assert text.splitlines()[0] == "no: 1 of 2 pods in 1 cases decided as kube-scheduler does (50.00%)"
+    assert text.splitlines()[0] == "no: 1 of 2 pods in 1 case decided as kube-scheduler does (50.00%)"
     assert text.splitlines()[4:] == [
         "",
         "first difference in",

@@ -24,6 +24,7 @@ from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement
 from kschedctl.reports.layout.document import DocumentContext, ReportDocument
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.wording.sentences import join_names
+from kschedctl.whatif.risks.effects import DisruptionKind
 
 _NAMED_OUTAGES: Final = 6
 
@@ -68,7 +69,8 @@ def _subject(report: Check, rows: Sequence[RiskRow]) -> ScreenSubject:
         warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be checked.")
     if report.failing and (risk := sentences.control_plane_risk(report)):  # a pass shows it as a note
         warnings.append(as_sentence(risk))
-    if not report.failing and (scale_ups := sentences.scale_up_sentence(report)):
+    passes_events = all(risk.event is DisruptionKind.NOW for risk in report.failing)
+    if passes_events and (scale_ups := sentences.scale_up_sentence(report)):
         warnings.append(scale_ups)
     total = overview.total(report, rows) if rows else sentences.passing_total(report)
     return ScreenSubject(

@@ -42,6 +42,12 @@ def _fitting_count(plan: Consolidation, max_width: int) -> int:
     return sum(width <= max_width for width in widths)
 
 
+def is_left_to_autoscaler(plan: Consolidation) -> bool:
+    """Return whether an autoscaler can remove each node of a plan."""
+    removable = {report.node for report in plan.scale_down if autoscaler_removes_nodes([report])}
+    return all(node.name in removable for node in plan.nodes)
+
+
 def removal_step(plan: Consolidation) -> NextStep:
     """Say how to remove the nodes, and how to list them unless `removal_sentence` names them all."""
     instruction = "Cordon these nodes, then drain them one at a time in that order"
@@ -55,7 +61,7 @@ def removal_step(plan: Consolidation) -> NextStep:
             instruction = "Run plan --shrink on a new snapshot"
         rollout = "Roll out the new requests (--save-fix) and watch for OOM kills"
         instruction = f"{rollout}. Afterward, {lower_first(instruction)}"
-    elif autoscaler_removes_nodes(plan.scale_down):
+    elif is_left_to_autoscaler(plan):
         wait = "Apply the changes and wait" if plan.changes else "Wait"
         instruction = f"{wait} for the autoscaler, or {lower_first(instruction)}"
     if not _names_all_nodes(plan):

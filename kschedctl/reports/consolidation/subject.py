@@ -12,7 +12,7 @@ from kschedctl.reports.blocked import without_step
 from kschedctl.reports.consolidation.margins import margin_sentences, minimum_sentence
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.pools import NEEDED_HOLDS, shrink_table
-from kschedctl.reports.consolidation.removals import removal_sentence, removal_step
+from kschedctl.reports.consolidation.removals import is_left_to_autoscaler, removal_sentence, removal_step
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_sentences
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
 from kschedctl.reports.drain.scale_down import managed_nodes
@@ -151,6 +151,11 @@ def _with_autoscalers(subject: ScreenSubject, plan: Consolidation) -> ScreenSubj
         if plan.right_sizing or not plan.nodes:
             return subject
         return replace(subject, result=f"{subject.result}; {managed[0].autoscaler} will not do that by itself")
+    if removes_nodes and plan.nodes and not (plan.right_sizing or is_left_to_autoscaler(plan)):
+        # In the headline, its nodes would read as a part of the plan.
+        extended = with_scale_down(subject, above_minimum)
+        outlook = f"By its own rules, which keep no spare node, {scale_down_outlook(above_minimum)}."
+        return replace(subject, warnings=[*extended.warnings, outlook], is_qualified=extended.is_qualified)
     if not plan.right_sizing:
         subject = with_scale_down(subject, above_minimum, is_possible=bool(plan.nodes) or not removes_nodes)
         # Wide output has a table of the autoscaler's other reasons.

@@ -65,7 +65,7 @@ def with_diagnostic(
     elif overview and answer.blocked:
         from kschedctl.reports.diagnostic.fact_tables import with_refusals
 
-        document = with_refusals(document, answer, overview.step_for)
+        document = with_refusals(document, answer)
     return replace(document, verdict=headline, diagnostic=addressed(diagnostic, answer.cluster))
 
 

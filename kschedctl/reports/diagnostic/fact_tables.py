@@ -55,12 +55,12 @@ def with_fact_tables(
     return replace(document, blocks=[*whole, *others], fact_count=len(whole))
 
 
-def with_refusals(document: ReportDocument, answer: Answer, served: Blocked | None) -> ReportDocument:
-    """Add why the autoscalers add no node to an overview. Its screen has that only for the workload of its step."""
-    workload = title_of(served.workload) if served else ""
+def with_refusals(document: ReportDocument, answer: Answer) -> ReportDocument:
+    """Add why the autoscalers add no node to an overview. Its screen has that only for the blocked workloads."""
+    blocked = {title_of(entry.workload) for entry in answer.blocked}
 
     def extended(blocks: Sequence[Block], *, is_screen: bool) -> Sequence[Block]:
-        refusals = _refusals("", answer, only_for=workload if is_screen else None)
+        refusals = _refusals("", answer, only_for=blocked if is_screen else None)
         table = _new_nodes_table(WorkloadFacts(), refusals, document.nodes, is_screen=is_screen)
         return [table, *blocks] if table.rows else blocks
 
@@ -100,12 +100,12 @@ def _new_nodes_table(
     return Table(columns, rows, "autoscaler result", FACT_ROW_LIMITS)
 
 
-def _refusals(workload: str, answer: Answer, *, only_for: str | None = None) -> Iterable[tuple[str, str]]:
+def _refusals(workload: str, answer: Answer, *, only_for: set[str] | None = None) -> Iterable[tuple[str, str]]:
     """Return each pool's distinct answers, with the first workload and scenario to get each."""
     refusals: dict[tuple[str | None, str], tuple[str, str]] = {}
     for scenario, cluster in [("", answer.cluster), *answer.other_clusters]:
         groups = cluster.scale_up.no_node if cluster and cluster.scale_up else []
-        groups = [group for group in groups if only_for is None or only_for in group.workloads]
+        groups = [group for group in groups if only_for is None or only_for.intersection(group.workloads)]
         for group in sorted(groups, key=lambda group: workload not in group.workloads):
             scope = "" if workload in group.workloads else f" for {short_title(group.workloads[0])}"
             scope += scenario and f' in scenario "{scenario}"'

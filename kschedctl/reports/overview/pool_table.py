@@ -85,6 +85,8 @@ def _notes(report: CapacityOverview) -> Iterator[str]:
     limits = [(pool.autoscaler_limit, pool.nodes) for pool in report.pools]
     if any(limit and limit.maximum and limit.resource == NODES and limit.size > nodes for limit, nodes in limits):
         yield "A limit also counts nodes that its row leaves out, such as cordoned ones."
+    elif count := len(set(report.other_nodes) - set(report.unready_nodes)):
+        yield f"The table leaves out {plural(count, 'cordoned or control plane node')}."
     if count := sum(pool.placeholders.get(PODS, 0) for pool in report.pools):
         yield f"The requests of {plural(count, 'placeholder pod')} count as room."
     if without_cpu := sum(pool.pods_without_cpu_request for pool in report.pools):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import cache, partial
-from itertools import chain
+from itertools import chain, islice
 from typing import Final
 
 from kschedctl.objects.grouping import group_pairs
@@ -27,8 +27,10 @@ from kschedctl.whatif.node_planning.removal_check import (
 )
 from kschedctl.whatif.node_planning.removal_search import SEARCH_LIMIT_REACHED, eviction_reason
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 
+_MAX_SINGLE_TRIES: Final = 50
 _LOSSES_FOR_A_REASON: Final = 3
 _NOTABLE_SHARE: Final = 0.02
 """The share of a cluster that further nodes must save to justify uneven zones, or another verification."""
@@ -79,7 +81,16 @@ class RemovalProposal:
             further = list(chain(*uneven))
             # Resizing a pool keeps its zones even. The two plans differ only if that saves notably more.
             chosen += [*even, *further] if len(further) > max(_NOTABLE_SHARE * len(model.names), 1) else even
-        return chosen
+        return chosen or self._any_single_node()
+
+    def _any_single_node(self) -> list[str]:
+        """Look further before saying that no node can go. In a tight cluster, that depends on a node's own pods."""
+        rules = self.scale_down_rules
+        names = (name for name in self.candidates if name not in self.stuck and rules.keeps_minimum_sizes(name, ()))
+        for name in islice(names, _MAX_SINGLE_TRIES):
+            if self._removable_count((name,), ()):
+                return [name]
+        return []
 
     def _by_open_zones(self, names: Sequence[str], gone: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
         """Yield the nodes that can go from all zones in turn, and then from those that have more to spare."""
@@ -218,5 +229,8 @@ class VerifiedRemovals:
                     if failure := self._check.survival.fatal_again(FatalFailure((node,), (), nodes=(node,)), smaller):
                         return failure_reason(failure)
         if risk.needs_bad_luck:
-            return KeepReason(KeepReasonCode.FAILURE, f"Without it, {risk.text}")
+            is_rollout = risk.event is DisruptionKind.ROLLOUT
+            return KeepReason(
+                KeepReasonCode.RESTART if is_rollout else KeepReasonCode.FAILURE, f"Without it, {risk.text}"
+            )
         return SEARCH_LIMIT_REACHED

@@ -119,6 +119,14 @@ def test_both_plans_leave_as_many_nodes(seed):
     assert len(sizes) == 1
 
 
+def test_every_node_is_tried_before_none_is_said_to_be_removable(monkeypatch):
+    risk = EstimatedRisk(DisruptionKind.NODE_LOSS, "cpu", needs_bad_luck=True)
+    monkeypatch.setattr(
+        RiskEstimator, "risk_of_removal", lambda _, gone, nodes, orders: None if nodes == ("n4",) else risk
+    )
+    assert [node["name"] for node in safe_plan("--shrink", options="--orders 1")["nodes"]] == ["n4"]
+
+
 def test_full_zone_does_not_keep_the_nodes_of_other_zones():
     in_a = [name for name, zone in ZONES.items() if zone == "a"]
     zonal = app("zonal", [*in_a, *in_a[:2]], 1500, nodeSelector={m.ZONE: "a"})
