@@ -8,6 +8,7 @@ from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.diagnostic.subject import short_name
+from kschedctl.reports.drain.scale_down_summary import managed_nodes
 from kschedctl.reports.plan.safety import BareMinimum, exposure_text, present_risk_sentences, survival_clause
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
@@ -22,7 +23,7 @@ def margin_sentences(plan: Consolidation) -> Iterator[str]:
         losses = [other for other in losses if other is not loss]
         names = join_names(list(map(short_title, loss.workloads)), 2)
         yield f"Even with all nodes, a rollout can expose more pods of {names} to a node loss."
-    if clauses := list(filter(None, [survival, _losses_clause(losses)])):
+    if clauses := list(filter(None, [survival, _losses_clause(plan, losses)])):
         yield as_sentence(", but ".join(clauses))
     if not (survival or loss or plan.safety.failing_pools):  # the table marks those pools
         yield from present_risk_sentences(plan.safety)
@@ -48,16 +49,24 @@ def minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
     return f"The bare minimum would remove {removal}, but then {risk}."
 
 
-def _losses_clause(losses: Sequence[LostTolerance]) -> str:
+def _losses_clause(plan: Consolidation, losses: Sequence[LostTolerance]) -> str:
     if not losses:
         return ""
     first, *others = losses
-    text = f"the loss of {first.kind} {first.name} then leaves {_pending_text(first)}"
+    # The figures of `check` count the nodes that an autoscaler adds.
+    condition = "without new nodes, " if managed_nodes(plan.scale_down) else ""
+    text = f"{condition}the loss of {_lost_text(plan, first)} then leaves {_pending_text(first)}"
     if others:
-        text += f", and that of {others[0].kind} {others[0].name} leaves {_pending_text(others[0])}"
+        text += f", and that of {_lost_text(plan, others[0])} leaves {_pending_text(others[0])}"
     elif first.verified and (workloads := sorted(map(short_title, first.workloads))):
         text += f", {'for example ' if workloads[1:] or first.pods_today else ''}of {workloads[0]}"
     return f"{text}; see --survive {first.kind}s=1"
+
+
+def _lost_text(plan: Consolidation, loss: LostTolerance) -> str:
+    """Name what is lost, and say if the plan is not sized for that."""
+    is_excused = any(node.name == loss.name and node.pool in plan.safety.failing_pools for node in plan.rooms)
+    return f"{loss.kind} {loss.name}{', whose pool has no spare node,' if is_excused else ''}"
 
 
 def _pending_text(loss: LostTolerance) -> str:
