@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from typing import Final
@@ -18,6 +17,7 @@ from kschedctl.reports.layout.document import KeyFigure
 from kschedctl.reports.layout.output_media import UNLIMITED
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
+from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.whatif.risks.effects import DisruptionKind
 
 _MAX_CLAUSES: Final = 2
@@ -102,7 +102,7 @@ def closer_look(report: Check, rows: Sequence[RiskRow]) -> CloserLook | None:
     namespace = rows[0].first.workload.namespace
     if not namespace or all(entry.workload.namespace == namespace for entry in report.workloads):
         return None
-    return CloserLook(f"kschedctl check -n {shlex.quote(namespace)}", "For one namespace")
+    return CloserLook(follow_up_command(["check", "-n", namespace], report.cluster), "For one namespace")
 
 
 def key_figures(report: Check) -> Iterator[KeyFigure]:

@@ -272,6 +272,8 @@ class ReplacementSearch:
             return self._with_margin(estimate) if needs_margin else self._estimate(pool_type, estimate.count)
         if (problem := _any_doubt(self.check(pool_type.name, estimate.count))) is None:
             return self._result(pool_type.name, estimate.count, estimate.limit, in_all_orders=True)
+        if self.check(pool_type.name, estimate.count).replacement.drain_problem:  # more new nodes do not help
+            return self.fewest_nodes(pool_type.name)
         self._raises[pool_type.name] += 1
         can_grow = estimate.fits and not estimate.doubt and estimate.count < self.options.max_count(pool_type)
         if can_grow and self._raises[pool_type.name] <= _MAX_SINGLE_RAISES:
