@@ -42,7 +42,9 @@ def failures(session, failing_pools, removed=(), change=None, seeds=SEEDS):
         if change:
             result = simulate(session, options_for_order(options, order), spec)
         else:
-            result = drain(session, options_for_order(options, order), removed, one_by_one=True, spec=spec)
+            result = drain(
+                session, options_for_order(options, order), order.shuffled(removed, str), one_by_one=True, spec=spec
+            )
         with without_nodes(result.simulator, removed) as after:
             if not result.succeeds:
                 yield "the drains"

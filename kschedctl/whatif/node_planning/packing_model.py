@@ -130,16 +130,15 @@ class Packing:
         # As in the simulation, a workload's pods arrive together in every other order.
         self._arrival[1::2] = self._arrival[1::2, model.first_replica[model.workload]]
         self._tie_break = np.random.default_rng(1).random(self.is_open.shape) * _SCORE_STEP
+        self._drain_turn = np.random.default_rng(2).random(self.is_open.shape).argsort(axis=1)
 
     def drained(self, rows: Sequence[int], new_rows: Sequence[int] = ()) -> Packing:
-        """Start some nodes, cordon the `rows`, and drain them one at a time."""
+        """Start some nodes, cordon the `rows`, and drain them one at a time, in any sequence."""
         after = self._copy()
         after.is_open[:, list(new_rows)] = True
         after.is_open[:, list(rows)] = False
-        turn = np.zeros(len(self.model.names), np.int64)
-        turn[list(rows)] = np.arange(1, len(rows) + 1)
-        orders, pods = (turn[self.host] * (self.host != NO_NODE)).nonzero()
-        after._schedule(orders, pods, turn[self.host[orders, pods]])
+        orders, pods = np.isin(self.host, rows).nonzero()
+        after._schedule(orders, pods, self._drain_turn[orders, self.host[orders, pods]])
         return after
 
     def after_loss(self, is_lost: Mask) -> Packing:

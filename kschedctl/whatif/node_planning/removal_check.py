@@ -94,7 +94,9 @@ class RemovalCheck(Struct, frozen=True):
         def problem_in(order: EventOrder) -> _T:
             options = options_for_order(self.options, order)
             spec = SimulationSpec(order=order)
-            return problem_after(drain(first.base_session, options, first.nodes, one_by_one=True, spec=spec), orders)
+            # As for a pool's resize, safety must not depend on which node is drained first.
+            nodes = order.shuffled(first.nodes, str) if self.survival.is_required else first.nodes
+            return problem_after(drain(first.base_session, options, nodes, one_by_one=True, spec=spec), orders)
 
         others = orders.all if self.survival.is_required else orders.affordable
         return problem_after(first, orders) or orders.first_problem(others, problem_in)

@@ -4,10 +4,12 @@ import random
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from kschedctl import Cluster
 from kschedctl.operations.plan.shrink import ConsolidationQuestion, consolidate
 from kschedctl.whatif import cuts
+from kschedctl.whatif.node_planning import removal_check
 from kschedctl.whatif.node_planning.estimated_risk import EstimatedRisk, RiskEstimator
 from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
@@ -125,6 +127,19 @@ def test_every_node_is_tried_before_none_is_said_to_be_removable(monkeypatch):
         RiskEstimator, "risk_of_removal", lambda _, gone, nodes, orders: None if nodes == ("n4",) else risk
     )
     assert [node["name"] for node in safe_plan("--shrink", options="--orders 1")["nodes"]] == ["n4"]
+
+
+def test_safe_shrink_drains_its_nodes_in_several_sequences(tmp_path, monkeypatch):
+    sequences = set()
+    drain = removal_check.drain
+    monkeypatch.setattr(
+        removal_check, "drain", lambda *call, **named: sequences.add(tuple(call[2])) or drain(*call, **named)
+    )
+    cluster = loaded(tmp_path, WEB)
+    consolidate(
+        cluster.with_options(replace(cluster.options, jobs=1, orders=4)), ConsolidationQuestion(survive_nodes=1)
+    )
+    assert (len(sequences), len(set(map(frozenset, sequences)))) == (4, 1)
 
 
 def test_full_zone_does_not_keep_the_nodes_of_other_zones():
