@@ -7,6 +7,7 @@ they cost.
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import cache, cached_property
@@ -69,7 +70,12 @@ class PlanOrders:
 
     def first_problem(self, orders: Sequence[EventOrder], problem_in: Callable[[EventOrder], _T]) -> _T | None:
         """Return the problem of the first order that has one. One that another process finds is repeated here."""
-        problem_here = cache(problem_in)
+
+        @cache
+        def problem_here(order: EventOrder) -> _T:
+            gc.collect(1)  # the last order's cluster is full of reference cycles, and the CLI defers collection
+            return problem_in(order)
+
         session = self._first.base_session
         jobs = self._jobs if session.is_self_contained else 1
         seconds_each = _SECONDS_PER_POD * len(session.loaded_pods)
