@@ -8,7 +8,7 @@ from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.diagnostic.subject import short_name
-from kschedctl.reports.drain.scale_down_summary import managed_nodes
+from kschedctl.reports.drain.scale_down import managed_nodes
 from kschedctl.reports.plan.safety import BareMinimum, exposure_text, present_risk_sentences, survival_clause
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
