@@ -1,4 +1,4 @@
-"""The fixture that every law takes."""
+"""The fixtures that supply the inputs of a law."""
 
 import os
 
@@ -16,3 +16,14 @@ def trial(request, in_tmp_path, monkeypatch):
     monkeypatch.delenv("KSCHEDCTL_CLUSTER", raising=False)
     monkeypatch.setenv("COLUMNS", "1000")
     return Trial(f"{request.node.name} {request.config.getoption('--law-seed')}")
+
+
+@pytest.fixture
+def problem(request, in_tmp_path, monkeypatch):
+    """The recorded problem that the parameter names. Its files are in the working directory."""
+    from tests.laws.problems import PROBLEMS  # reading them takes a moment
+
+    monkeypatch.setenv("KUBECONFIG", os.devnull)
+    monkeypatch.setenv("COLUMNS", "80")
+    PROBLEMS[request.param].write()
+    return PROBLEMS[request.param]
