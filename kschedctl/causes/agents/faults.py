@@ -7,8 +7,8 @@ does not tolerate the GPU taint. The fault is then that missing toleration.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from kschedctl.causes.agents.lookup import (
     label_providers,
@@ -31,6 +31,8 @@ from kschedctl.workloads.daemon_set import (
     should_run_on,
     untolerated_taints,
 )
+
+_STARTING: Final = ("ContainerCreating", "PodInitializing")
 
 
 class DaemonSetFault(NamedTuple):
@@ -231,6 +233,20 @@ def _pod_fault(
         state="has no pod there",
         commands=(kubectl_command("describe", "daemonset", agent.name, namespace=agent.namespace),),
     )
+
+
+def failing_pods(cluster: ClusterState, nodes: Iterable[Node]) -> Iterator[tuple[DaemonSet, Pod, str]]:
+    """Yield each DaemonSet pod on some nodes that has a failing container, with its owner and the kubelet's reason."""
+    for node in nodes:
+        for pod_id in sorted(cluster.usage.pods[cluster.nodes.row_of[node.name]]):
+            pod = cluster.pods.records[pod_id].pod.source
+            owner = pod.metadata.controller if pod and not pod.is_terminating else None
+            if pod is None or owner is None or owner.kind != "DaemonSet":
+                continue
+            reasons = (status.waiting_reason for status in pod.status.all_container_statuses)
+            failure = next((reason for reason in reasons if reason and reason not in _STARTING), None)
+            if failure and (agent := cluster.objects.find(DaemonSet, owner.name, pod.namespace)):
+                yield agent, pod, failure
 
 
 def _unhealthy_pod_fault(

@@ -18,6 +18,7 @@ from kschedctl.causes.agents.faults import (
     DaemonSetFault,
     all_lack_label,
     daemon_set_fault,
+    failing_pods,
     missing_label_keys,
     nodes_text,
     selected_nodes,
@@ -43,6 +44,7 @@ from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import NOT_READY_TAINT
@@ -52,8 +54,14 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
+_LACKS: Final[dict[str, str]] = {
+    CauseCode.INSUFFICIENT_RESOURCE: "offers no",
+    CauseCode.CSI_DRIVER_MISSING: "lacks CSI driver",
+    CauseCode.UNTOLERATED_TAINT: "has the taint",
+}
 
 
 class _Need(NamedTuple):
@@ -151,6 +159,36 @@ def missing_agent(facts: PodFacts) -> AgentFault | None:
     return replace(fault, symptom=facts.symptom.text())
 
 
+def failing_agents(facts: PodFacts) -> Iterator[Remark]:
+    """Name a DaemonSet that fails on a node which is not set up for the pod, even if nothing links the two."""
+    cluster = facts.session.cluster
+    for reason in facts.reasons:
+        for agent, pod, failure in failing_pods(cluster, _unprepared_nodes(facts, reason)):
+            if not (isinstance(facts.symptom, AgentFault) or missing_agent(facts)):
+                lack = f"{pod.spec.node_name} {_LACKS[reason.cause.code]} {reason.cause.key}"
+                yield Remark("FailingAgent", f"node {lack}, and DaemonSet {agent.full_name} is in {failure} there")
+            return
+
+
+def _unprepared_nodes(facts: PodFacts, reason: ReasonGroup) -> list[Node]:
+    """Return the nodes that are meant for the pod, and reject it only for something that an agent may provide."""
+    key = reason.cause.key
+    is_resource = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+    if reason.cause.code not in _LACKS or (is_resource and "/" not in key) or is_daemon_set_pod(facts.pod.pod):
+        return []
+    all_nodes = facts.session.cluster.nodes.objects
+    names = set(only_rejected_by(reason, facts.reasons))
+    nodes = [node for node in all_nodes if node.name in names]
+    if is_resource:  # A device plugin often fails on nodes without the hardware, and that is harmless.
+        pools = {node_pool(node) for node in all_nodes if facts.demands.finds_resources_on(node)} - {None, ""}
+        meant = (node for node in nodes if facts.demands.tolerates_by_name(node) or node_pool(node) in pools)
+        return [node for node in meant if not facts.demands.finds_resources_on(node)]
+    is_other_taint = reason.cause.code == CauseCode.UNTOLERATED_TAINT and not (
+        _is_startup_taint(reason) or key == NOT_READY_TAINT
+    )
+    return [] if is_other_taint and reason is not facts.main else nodes
+
+
 def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
     """Detect other nodes that would take the pod if a faulty agent had removed its startup taint."""
     for reason in attempt.reasons:
@@ -208,6 +246,8 @@ def _agent_fault(
         ruled_out = {FixKind.NODE_REPAIR if lacks_network else FixKind.DEVICE_PLUGIN}
         if is_certain:
             ruled_out |= {*NODE_CHANGES, FixKind.AUTOSCALE, FixKind.TOLERATION}
+        if fault.repair:  # Advice to repair the node would displace the patch that does so.
+            ruled_out.add(FixKind.NODE_REPAIR)
         return AgentFault(
             code="NodeAgent" if is_certain else reason.cause.code,
             owner=named(fault.agent),
@@ -240,7 +280,11 @@ def _unmet_needs(
     code = reason.cause.code
     key = reason.cause.key
     if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
-        yield _Need(f"its nodes offer no {key}", device_plugins(cluster, key))
+        # A device plugin finds no device without the driver, whether or not its own pod is ready.
+        failing = (agent for agent, _, _ in failing_pods(cluster, nodes))
+        drivers = [agent for agent in failing if mentions_all(agent, "driver", product_word(key))]
+        for agents in (drivers[:1], device_plugins(cluster, key)):
+            yield _Need(f"its nodes offer no {key}", agents)
     elif _is_startup_taint(reason):
         yield _Need(f"nodes keep the startup taint {key}", agents_mentioning(cluster, product_word(key)))
     elif code == CauseCode.UNTOLERATED_TAINT and key == NOT_READY_TAINT:
