@@ -366,6 +366,8 @@ class Failures(Struct, frozen=True, dict=True):
         if step.kind in (FixKind.PDB, FixKind.SCALE_UP):
             new_replica_needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
             return new_replica_needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
+        if step.kind == FixKind.PRIORITY:  # A further step may find room for the preempted pods.
+            return self.blocked.isdisjoint(step.workloads)
         if not step.workloads:
             return self._deficit < earlier._deficit
 

@@ -340,4 +340,4 @@ def _displacement_clauses(fix: CandidateFix) -> Iterator[str]:
         outcome = ", which can be rescheduled" if are_rescheduled else ""
         yield f"it preempts {format_names(result.victims, 2)}{outcome}"
     if result.stranded_victims:
-        yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled"
+        yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled on the present nodes"

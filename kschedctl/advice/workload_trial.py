@@ -319,7 +319,8 @@ class WorkloadTrial:
             waits_for=unplaced[0].waits_for if unplaced else "",
             restarts=self._running_count if is_restarted and pod_patches(fix.steps) else 0,
         )
-        risk = Risk.DISRUPTIVE if verification.stranded_victims else fix.trial_risk
+        # A DaemonSet has no other node to go to, while a new node can take its victims.
+        risk = Risk.DISRUPTIVE if verification.stranded_victims and key.kind != "DaemonSet" else fix.trial_risk
         return replace(fix, verification=verification, trial_risk=risk)
 
 

@@ -20,6 +20,7 @@ HEADLINE_CODES: Final = (
     # One field or revision is at fault.
     "OldTemplate",
     "ChangedValue",
+    "MisplacedVolume",
     # No new node comes.
     "AutoscalerDown",
     "ScaleUpDeclined",

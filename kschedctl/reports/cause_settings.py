@@ -40,6 +40,8 @@ def with_evidence(entries: Iterable[Blocked], findings: Sequence[Caveat], fixes:
         own = entry.cause.settings
         by_fix = corrected.get(entry.workload, ())
         proven = [_as_in_cause(setting, own) for setting in by_fix if _is_at_fault(setting, own, by_fix)]
+        if entry.cause.next_step_first:  # The fixes only work around the cause, unless they undo a change.
+            proven = [setting for setting in proven if setting.source]
         settings = [*changed.get(entry.workload, ()), *proven, *_sides(own), *by_fix, *own]
         return replace(entry, cause=replace(entry.cause, settings=_most_precise(settings)))
 

@@ -4,6 +4,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter
 from tests.support.cases import labeled, patched, web
+from tests.support.check_clusters import running
 from tests.support.failed_launches import waiting_for_node
 
 NO_NETWORK = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
@@ -47,3 +48,12 @@ def failed_launch(reason="InsufficientCapacityError", message=SOLD_OUT, pool="ge
         objects.append(s.event(objects[-1], "FailedScheduling", refusal, component="karpenter"))
     node_claim = m.manifest("karpenter.sh/v1", "NodeClaim", f"{pool}-x7k2p")
     return [*objects, s.event(node_claim, reason, message, age, "karpenter")]
+
+
+def pod_with_volume_in_zone_a(volume_created, cpu=500, mode="Immediate", **fields):
+    """Return a StatefulSet whose pod has been pending since noon, and its volume from a time of that day."""
+    owner = m.stateful_set("db", 1, m.pod_spec(cpu, **fields), zonal=True)
+    _, claim, volume, pod = running(owner, "", zones={"": "a"})
+    volume = patched(volume, metadata={"creationTimestamp": f"2025-01-01T{volume_created}Z"})
+    pod = patched(pod, metadata={"creationTimestamp": "2025-01-01T12:00:00Z"})
+    return [disk_class(mode, m.CSI_DRIVER), owner, claim, volume, pod]

@@ -41,9 +41,7 @@ def find_fixes(
     fixes = [search.judge.fix(draft) for draft in search.run()]
     # A step for one workload may help some of its replicas.
     helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.blocked)]
-    known_causes = question.trials.question.causes if question.trials else {}
-    causes = [cause for key, cause in known_causes.items() if key in search.blocked]
-    return ranked(helpful, causes, limits, costs) or [fix for fix in fixes if fix.obstacle]
+    return ranked(helpful, search.causes, limits, costs) or [fix for fix in fixes if fix.obstacle]
 
 
 class _Search:
@@ -59,6 +57,8 @@ class _Search:
         self.blocked = question.outcome.remaining.union(question.outcome.refused)
         if self._start is not None:
             self.blocked |= self._start.blocked
+        known_causes = question.trials.question.causes if question.trials else {}
+        self.causes = [cause for key, cause in known_causes.items() if key in self.blocked]
         self.judge = Judge(question, self.blocked, costs)
         self._builder = DraftBuilder(question, limits, self.judge)
 
@@ -129,7 +129,7 @@ class _Search:
         extended_count = 0
         for source in self._builder.sources_for(start):
             for steps in self._builder.proposals(source, start) if self._is_worth_asking(source, start) else ():
-                trial = self._builder.progress(source, start, steps) if self._is_new(steps[0]) else None
+                trial = self._builder.progress(source, start, steps) if self._is_worth_trying(steps[0]) else None
                 if trial is None:
                     continue
                 is_repair = source.kind in (FixKind.REVERT, FixKind.EDIT) and self._question.pod is None
@@ -137,7 +137,7 @@ class _Search:
                 extended_count += may_extend
                 if (draft := self._builder.completed(trial.steps, start.simulations, may_extend=may_extend)) is None:
                     continue
-                draft = replace(draft, corrects_slip=source.kind is FixKind.REVERT)
+                draft = replace(draft, corrects_slip=source.corrects_cause)
                 self._drafts += self._builder.with_smaller_versions(draft, start)
                 if draft.reach is FixReach.PARTIAL and source.kind is not FixKind.EDIT and not gives_way(trial.steps):
                     return  # All sources have been asked about what remains.
@@ -168,8 +168,10 @@ class _Search:
             return True
         return source.has_alternatives and len(self._passing) < self._limits.max_fixes
 
-    def _is_new(self, step: ChangeStep) -> bool:
-        """Return whether a step is another idea than those of the passing drafts. That normally means another kind."""
+    def _is_worth_trying(self, step: ChangeStep) -> bool:
+        """Return whether a first step suits the causes, and is another idea than those of the passing drafts."""
+        if self.causes and all(step.kind in cause.rules_out for cause in self.causes):
+            return False
         if step.kind in MISTAKE_KINDS:  # A second guess would only adapt to the mistake that the first corrects.
             return bool(step.evidence) or all(best.kind not in MISTAKE_KINDS for best in self._harmless)
         if not all(is_alternative(step, best_step, self._limits) for best_step in self._harmless[:1]):

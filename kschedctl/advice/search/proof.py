@@ -20,6 +20,7 @@ from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
 from kschedctl.advice.sources.pdb_steps import PdbTrial
 from kschedctl.advice.trials import Trials
+from kschedctl.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
 from kschedctl.causes.steps.candidate_fix import placed_on
 from kschedctl.causes.steps.kinds import FixKind, FixScope, Proof, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
@@ -95,6 +96,8 @@ class Judge:
         first = draft.steps[0]
         priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
         fix = replace(fix, cost=self._costs[priced_kind], is_from_cause=draft.corrects_slip)
+        if first.kind is FixKind.UNCORDON:  # `uncordon_steps` proposes only drained nodes.
+            fix = replace(fix, cost=fix.cost * DRAINED_COST_FACTOR)
         if first.origin is not None:
             fix = replace(fix, cost=first.origin.cost, is_from_cause=first.origin.is_from_cause)
         if (pod := self._question.pod) and first.text and not draft.steps[1:]:
@@ -170,6 +173,11 @@ def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
 def in_scenario(fixes: Iterable[Fix], name: str | None) -> list[Fix]:
     """Limit the claims of some fixes to the one scenario in which they were tested."""
     return [replace(fix, scenario=name) for fix in fixes]
+
+
+def for_whole_question(fix: Fix) -> Fix:
+    """Return a workload's fix for a report on several, in which each step must name what it changes."""
+    return replace(fix, scope="question", target=None)
 
 
 def with_preemption_note(fix: Fix) -> Fix:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.search_limits import SearchLimits
@@ -58,8 +58,9 @@ def ranked(
     ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
     if costs == COSTS:
         blames_setting = bool(causes) and all(map(_blames_setting, causes))
+        blames_setting |= any(fix.is_from_cause and fix.kinds[0] is FixKind.STORAGE_CLASS for fix in fixes)
         has_safe_fix = any(fix.risk is Risk.SAFE for fix in fixes)
-        ordered = sorted(fixes, key=partial(_preference, blames_setting=blames_setting, has_safe_fix=has_safe_fix))
+        ordered = sorted(fixes, key=partial(_drawbacks, blames_setting=blames_setting, has_safe_fix=has_safe_fix))
     best: list[Fix] = []
     for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
         is_new_approach = all(Approach.of(other.kinds[0]) is not Approach.of(fix.kinds[0]) for other in best)
@@ -126,25 +127,43 @@ def _only_finds_room(fix: Fix) -> bool:
     return is_for_room and kind not in (FixKind.UNCORDON, FixKind.PRIORITY) and not fix.is_from_cause
 
 
-def _preference(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> tuple[object, ...]:
+class _Drawbacks(NamedTuple):
+    """What counts against a fix, the gravest first. Fixes are sorted by these."""
+
+    is_disruptive: bool
+    deletes_data: bool
+    blocked_workloads: int
+    has_side_effect: bool
+    leaves_mistake: bool
+    has_avoidable_loss: bool
+    leaves_blamed_setting: bool
+    leaves_limit: bool
+    preempts: bool
+    has_loss: bool
+    cost: float
+    lacks_evidence: bool
+    depends_on_order: bool
+    edit_count: int
+
+
+def _drawbacks(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> _Drawbacks:
     first = fix.steps[0]
     undoes_slip = first.kind is FixKind.UNDO and (fix.is_from_cause or _only_restores_lowered_requests(fix))
-    corrects_mistake = first.kind in MISTAKE_KINDS or undoes_slip
-    return (
-        fix.risk is Risk.DISRUPTIVE,
-        FixKind.DATA_LOSS in fix.kinds,
-        len(fix.remaining),
-        gives_way(fix.steps) and first.kind is not FixKind.EDIT,
-        not corrects_mistake,
-        has_safe_fix and bool(first.losses),
-        blames_setting and _only_finds_room(fix),
-        first.kind not in _LIFTING_KINDS,
-        first.kind is FixKind.PRIORITY,
-        bool(first.losses),
-        inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
-        not first.evidence,
-        fix.depends_on_order,
-        len(fix.steps) if first.kind is FixKind.EDIT else 0,
+    return _Drawbacks(
+        is_disruptive=fix.risk is Risk.DISRUPTIVE,
+        deletes_data=FixKind.DATA_LOSS in fix.kinds,
+        blocked_workloads=len(fix.remaining),
+        has_side_effect=gives_way(fix.steps) and first.kind is not FixKind.EDIT,
+        leaves_mistake=not (first.kind in MISTAKE_KINDS or undoes_slip),
+        has_avoidable_loss=has_safe_fix and bool(first.losses),
+        leaves_blamed_setting=blames_setting and _only_finds_room(fix),
+        leaves_limit=first.kind not in _LIFTING_KINDS,
+        preempts=first.kind is FixKind.PRIORITY,
+        has_loss=bool(first.losses),
+        cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
+        lacks_evidence=not first.evidence,
+        depends_on_order=fix.depends_on_order,
+        edit_count=len(fix.steps) if first.kind is FixKind.EDIT else 0,
     )
 
 

@@ -43,6 +43,7 @@ class StepSource(Struct, frozen=True):
         is_per_workload: Whether each step is for one workload, and so is no alternative if several are blocked.
         handles_refusals: Whether its steps get pods past admission or a check. It then tests their progress itself.
         for_pod: Proposes the same steps for a question about one pod, and needs no simulation for that.
+        corrects_cause: Whether its steps change only a setting that is known to be at fault.
     """
 
     propose: Callable[[Trials, Failures], Iterator[Steps]]
@@ -51,15 +52,16 @@ class StepSource(Struct, frozen=True):
     is_per_workload: bool = False
     handles_refusals: bool = False
     for_pod: Callable[[PodToFix, Definitions, Trials | None], Iterator[ChangeStep]] | None = None
+    corrects_cause: bool = False
 
 
 SOURCES: Final = (
-    StepSource(slip_steps, FixKind.REVERT),
+    StepSource(slip_steps, FixKind.REVERT, corrects_cause=True),
     StepSource(proposal_steps, FixKind.EDIT, has_alternatives=True, handles_refusals=True),
     StepSource(pdb_steps, FixKind.PDB, has_alternatives=True),
     StepSource(overlap_steps, FixKind.PDB),
     StepSource(request_steps, FixKind.REQUEST),
-    StepSource(restored_default_steps, FixKind.REVERT),
+    StepSource(restored_default_steps, FixKind.REVERT, corrects_cause=True),
     StepSource(quota_steps, FixKind.QUOTA),
     StepSource(limit_range_steps, FixKind.QUOTA, has_alternatives=True),
     StepSource(stale_pod_steps, FixKind.MOVE),
@@ -67,7 +69,7 @@ SOURCES: Final = (
     StepSource(recreate_steps, FixKind.ROLLOUT),
     StepSource(uncordon_steps, FixKind.UNCORDON),
     StepSource(pool_selector_steps, FixKind.SELECTOR_RELAX),
-    StepSource(binding_mode_steps, FixKind.STORAGE_CLASS),
+    StepSource(binding_mode_steps, FixKind.STORAGE_CLASS, corrects_cause=True),
     StepSource(autoscaler_steps, FixKind.POOL_LIMIT),
     StepSource(workload_repairs, FixKind.SETTING, is_per_workload=True),
     StepSource(deadlock_steps, FixKind.ROLLOUT),

@@ -28,6 +28,7 @@ from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, p
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
 from kschedctl.causes.resources import default_requests, shortages
 from kschedctl.causes.volumes import (
+    binding_mode,
     claims,
     planned_nodes,
     provisioning,
@@ -67,6 +68,7 @@ EXPLAINERS: Final[list[Callable[[PodFacts], Iterator[Offer]]]] = [
 
 FINAL_REMARKERS: Final[list[Callable[[PodFacts], Iterator[Remark]]]] = [
     daemon_sets.port_conflicts,
+    node_agents.failing_agents,
     rollouts.old_pods_in_the_way,
     refused_claims.classless_volume,
     planned_nodes.planned_attach_limit,
@@ -133,5 +135,6 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     shortages.disabled_preemption,
     node_selection.default_selector_override,
     default_requests.explicit_request,
+    binding_mode.misplaced_volume,
 ]
 """Each function yields facts about the nodes and pods around a rejection, and sees the remarks yielded so far."""

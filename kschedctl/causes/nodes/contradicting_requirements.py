@@ -13,6 +13,7 @@ from kschedctl.causes.facts import Origin
 from kschedctl.causes.last_resorts import NODES_OF_VOLUME
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import LastResort
+from kschedctl.causes.volumes.binding_mode import MISPLACED_VOLUME
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -35,6 +36,10 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         if self.is_split:
             return None
         return next((origin for origin in self._origins if origin.immediate_class), None)
+
+    @property
+    def _blames_class(self) -> bool:
+        return self.lead is not None and self.lead.code == MISPLACED_VOLUME
 
     @property
     def recurs(self) -> bool:
@@ -77,9 +82,10 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         if self._fails_alone:
             yield from self.origin.remarks
             return
+        remarks = (remark for origin in self._origins for remark in origin.remarks)
+        yield from (remark for remark in remarks if not (self._blames_class and remark.code == "ImmediateBinding"))
         if not self.lead and any(origin.bound_claim for origin in self._origins):
             yield Remark("Contradiction", "a bound volume cannot move to other nodes")
-        yield from (remark for origin in self._origins for remark in origin.remarks)
         yield from self.surroundings
         if self.is_split:
             yield Remark("SplitVolumes", "new nodes do not help")
@@ -105,7 +111,7 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def hint(self) -> str:
         """Advise which requirement to change. The PV is never the one, because editing a PV does not move its disk."""
-        if self._fails_alone and not self.misplaced:
+        if self._blames_class or (self._fails_alone and not self.misplaced):
             return super().hint()
         pod_rules = " and ".join(origin.requirement for origin in self._origins if not origin.bound_claim)
         if volume := self.misplaced:

@@ -39,7 +39,7 @@ from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
 from kschedctl.whatif.own_pools import is_own_node_pool
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
-_DRAINED_COST_FACTOR = 1.75
+DRAINED_COST_FACTOR = 1.75
 _DRAINING_COST_FACTOR = 2
 _MAX_NODES: Final = 3
 _MAX_TAINT_SETS: Final = 8
@@ -89,7 +89,7 @@ def _uncordon_cost_factor(context: FixContext, node_row: int) -> float:
     pods = context.cluster.pods
     movable_pod_ids = [pod_id for pod_id in context.cluster.usage.pods[node_row] if is_movable(pods.records[pod_id])]
     if not movable_pod_ids:
-        return _DRAINED_COST_FACTOR
+        return DRAINED_COST_FACTOR
     return _DRAINING_COST_FACTOR if pods.terminating[movable_pod_ids].any() else 1
 
 

@@ -54,7 +54,7 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         return f"{step}. {_PREEMPTION}"
 
     def alternative(self) -> str:
-        """Name the priority if the headline blames it. The search offers it only if all preempted pods can move."""
+        """Name the priority if the headline blames it. A gate that forbids preemption has no such fix."""
         if self.lead and self.lead.code == "LowPriority":
             return "Give it a higher PriorityClass, which preempts pods that may fit nowhere else"
         return super().alternative()

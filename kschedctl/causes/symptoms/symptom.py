@@ -19,6 +19,7 @@ from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, ReasonGroup, outranks_size
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.volumes.binding_mode import MISPLACED_VOLUME
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -69,6 +70,7 @@ def _build_rejection(
     """Return the cause for the main obstacle of a narrowing, with the object and field that the obstacle is from."""
     reason = narrowing.main_obstacle.reason
     origin = origin_of(reason, origins)
+    changes_template = _hint_changes_template(reason, origin) and not _is_volume_misplaced(surroundings)
     cause = FilterRejection(
         code=reason.cause.code,
         owner=origin.owner,
@@ -77,7 +79,7 @@ def _build_rejection(
         names_fault=origin.owner is not None and reason.too_large,
         fix_order=_fix_order(reason, origin, surroundings),
         rules_out=frozenset({FixKind.NODE_REPAIR} if _is_shared_fault(surroundings) else ()),
-        after_hint=origins.after_template_change if _hint_changes_template(reason, origin) else "",
+        after_hint=origins.after_template_change if changes_template else "",
         reasons=reasons,
         narrowing=narrowing,
         origins=origins,
@@ -92,7 +94,12 @@ def _fix_order(reason: ReasonGroup, origin: Origin, surroundings: Sequence[Remar
     if is_inherited_request and not any(remark.candidates for remark in surroundings):
         # More capacity would pay for a request that the workload never asked for.
         return FixOrder.HINT_THEN_TESTED
-    return FixOrder.HINT_THEN_TESTED if _is_shared_fault(surroundings) else FixOrder.TESTED_THEN_HINT
+    recurs = _is_shared_fault(surroundings) or _is_volume_misplaced(surroundings)
+    return FixOrder.HINT_THEN_TESTED if recurs else FixOrder.TESTED_THEN_HINT
+
+
+def _is_volume_misplaced(surroundings: Sequence[Remark]) -> bool:
+    return any(remark.code == MISPLACED_VOLUME for remark in surroundings)
 
 
 def _is_shared_fault(surroundings: Sequence[Remark]) -> bool:

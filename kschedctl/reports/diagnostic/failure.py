@@ -137,6 +137,10 @@ def _steps(
         is_undone = any(has_trait(kind, Trait.UNDOES) for kind in fixes[0].kinds)
         advice = alternatives if cause.has_proposals or (is_undone and alternatives) else [own]
         return [tested[0], *advice, *tested[1:], *subject.steps]
+    if any("priority" in fix.kinds for fix in fixes):  # That is a DaemonSet's alternative, in its tested form.
+        return [*tested, *subject.steps]
+    if fixes[0].kinds[:1] in (["move"], ["request"]):  # They make room, and leave the setting behind a shortage.
+        return [tested[0], *alternatives, *tested[1:], *subject.steps]
     adds_doubtful_nodes = fixes[0].kinds == ["new-node"] and fixes[0].risk != "safe"
     only_lowers_demands = all(fix.has_only(Trait.LOWERS_DEMANDS) for fix in fixes)
     lacks_harmless_way = adds_doubtful_nodes or only_lowers_demands or all(fix.losses for fix in fixes)
@@ -155,10 +159,15 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str)
         changed = _changed_objects(change, fix)
         if len(changed) == 1 and changed <= others:
             action = replace(action, instruction=f"For a separate problem, {lower_first(action.instruction)}")
-        elif change.kind == "new-node" and actions and cause.stops_before_scheduling:
+        elif change.kind == "new-node" and actions and _needs_nodes_afterward(cause, fix):
             action = replace(action, instruction=f"So that all pods then fit, {lower_first(action.instruction)}")
         actions.append(action)
     return replace(step, actions=actions)
+
+
+def _needs_nodes_afterward(cause: StatedCause, fix: FixReport) -> bool:
+    """Return whether a fix's new nodes are for pods that only its other steps create or preempt."""
+    return cause.stops_before_scheduling or "priority" in fix.kinds
 
 
 def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
@@ -186,7 +195,7 @@ def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
 
     That is so for new nodes, and if all steps are edits or each changes one of the blocked workloads.
     """
-    if cause.stops_before_scheduling and fix.steps[:1] and fix.steps[0].kind == "new-node":
+    if _needs_nodes_afterward(cause, fix) and fix.steps[:1] and fix.steps[0].kind == "new-node":
         return replace(fix, steps=[*fix.steps[1:], fix.steps[0]])
     changed = [change.object for change in fix.changes]
     if all(step.edits and not step.further_commands for step in fix.steps):
