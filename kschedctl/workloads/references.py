@@ -35,12 +35,17 @@ class ResolvedReference(Struct, frozen=True):
 
 
 def match_reference(
-    reference_text: str, namespace: str, all_objects: Callable[[], Iterable[TopLevel]]
+    reference_text: str,
+    namespace: str,
+    all_objects: Callable[[], Iterable[TopLevel]],
+    *,
+    prefers_pending: bool = False,
 ) -> ResolvedReference | None:
     """Resolve `POD`, `NAMESPACE/POD`, `[NAMESPACE/]TYPE/NAME` or `TYPE/NAMESPACE/NAME`.
 
     A namespace can be named like a type (`jobs/report`). The type wins unless only the pod exists. A custom
-    resource stands for the workload that it controls.
+    resource stands for the workload that it controls. With `prefers_pending`, one that controls pods directly
+    stands for its pending pod.
 
     Returns:
         None if the reference has no supported type and matches nothing. Otherwise the object may not exist.
@@ -64,10 +69,14 @@ def match_reference(
         return ResolvedReference(namespace, prefixes[0], name)
     if is_pod:
         return ResolvedReference(pod_namespace, "pod", name)
-    return _controlled_by(ResolvedReference(namespace, prefixes[0], name), objects) if prefixes else None
+    if not prefixes:
+        return None
+    return _controlled_by(ResolvedReference(namespace, prefixes[0], name), objects, prefers_pending=prefers_pending)
 
 
-def _controlled_by(owner: ResolvedReference, objects: Sequence[TopLevel]) -> ResolvedReference | None:
+def _controlled_by(
+    owner: ResolvedReference, objects: Sequence[TopLevel], *, prefers_pending: bool
+) -> ResolvedReference | None:
     owner_key = (owner.kind.lower().partition(".")[0], owner.name)
     controlled = [
         obj
@@ -82,10 +91,12 @@ def _controlled_by(owner: ResolvedReference, objects: Sequence[TopLevel]) -> Res
     active = [
         workload for workload in workloads if not isinstance(workload, ReplicaSet) or workload.spec.replicas != 0
     ]
-    references = [ResolvedReference.of(obj) for obj in active or workloads or controlled]
+    pending = [obj for obj in controlled if prefers_pending and isinstance(obj, Pod) and not obj.spec.node_name]
+    references = [ResolvedReference.of(obj) for obj in active or workloads or pending or controlled]
     if len(references) > 1:
+        noun = "workloads" if workloads else "pending pods" if pending else "pods"
         raise UsageError(
-            f"{owner.kind}/{owner.name} controls {len(references)} {'workloads' if workloads else 'pods'}",
+            f"{owner.kind}/{owner.name} controls {len(references)} {noun}",
             hint=f"Name one of them: {format_names(sorted(map(str, references)), _MAX_CANDIDATES)}.",
         )
     return references[0] if references else None

@@ -11,19 +11,28 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.advice.search.proof import for_whole_question
+from kschedctl.advice.search_limits import DEFAULT_LIMITS
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.causes.pods.replicas_together import spread_candidates
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import ReplicasTogether
+from kschedctl.causes.steps.costs import COSTS
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain.api import explain_request
+from kschedctl.operations.explain.bound_pods import start_fixes
+from kschedctl.operations.explain.shortfalls import StuckWorkloads
 from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
-from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all
+from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all, fixes_for_pod
 from kschedctl.operations.shared.fixes.questions import Advice, definitions_of, fixes_among
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.orders import Question
@@ -48,6 +57,8 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     code = group[0].blocked.cause.code
     if isinstance(cause := group[0].blocked.cause, ReplicasTogether):
         return _spread_fixes(risks, group, cause.topology_key)
+    if kind is DisruptionKind.NOW:
+        return _stuck_fixes(risks.cluster, group)
     if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
         return []
     if kind is DisruptionKind.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
@@ -56,14 +67,12 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
     keys = {risk.workload for risk in group}
     if shortage := group[0].derived_from:  # its workload is safe only once those pods have room
         keys.update(shortage.workloads)
-    if kind is DisruptionKind.NOW and not group[0].cycles:  # the cluster has recorded a refusal
-        return fixes_for_all(cluster, (), sorted(keys))
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
 
     @cache
     def simulation_of(disruption: Disruption) -> FailedSimulation:
         return FailedSimulation(
-            Question() if disruption.kind is DisruptionKind.NOW else Question(disruption.after_changes),
+            Question(disruption.after_changes),
             lambda pod: pod.workload in keys,
             own_problem=lambda result: "" if keys.isdisjoint(affected_workloads(result)) else "affected",
         )
@@ -128,6 +137,25 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         counts_blocker=lambda blocker: not keys.isdisjoint(map(WorkloadKey.parse, blocker.workloads)),
     )
     return advice.fixes
+
+
+def _stuck_fixes(cluster: Cluster, group: Sequence[FoundRisk]) -> list[Fix]:
+    """Search as `explain` does, so that both commands advise the same for what is stuck now."""
+    first = group[0]
+    cause = first.blocked.cause
+    if first.blocked.stage is Stage.START and isinstance(cause, StageCause):
+        return start_fixes(cluster, first.workload, cause.reason)
+    if not first.is_fixable:
+        return []
+    keys = sorted({risk.workload for risk in group})
+    requests = [request for key in keys for request in StuckWorkloads(cluster, None, key).pending]
+    if not (first.cycles and requests):  # the API server refuses the pods
+        return fixes_for_all(cluster, (), keys)
+    if len({request.owner for request in requests}) > 1:
+        return fixes_for_all(cluster, requests)
+    report = explain_request(requests[0], None, with_node_capacities=False)
+    fixes = fixes_for_pod(requests[0], report, cause, None, DEFAULT_LIMITS, COSTS)
+    return [for_whole_question(fix) for fix in fixes if definitions_of(cluster).can_make(fix.changes)]
 
 
 def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:

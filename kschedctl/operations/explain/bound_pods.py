@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache, partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -34,6 +34,9 @@ from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
 from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
 
+if TYPE_CHECKING:
+    from kschedctl.advice.fix import Fix
+
 _FIXABLE_RULES: Final = (OLD_REVISION, MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE)
 _MAX_SEARCHES: Final = 5
 
@@ -47,19 +50,24 @@ class StartFixes:
 
     @best_effort
     def of(self, workload: WorkloadKey, reason: BlockReason) -> list[FixReport]:
-        """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
-        if reason.rule not in _FIXABLE_RULES or reason.blocker is None or not self._searches_left:
+        """Return the reports of `start_fixes`."""
+        if reason.rule not in _FIXABLE_RULES or not self._searches_left:
             return []
-        from kschedctl.operations.shared.fixes.pod_questions import (  # rarely needed
-            fixes_by_replacement,
-            fixes_for_all,
-        )
-        from kschedctl.reports.suggest.build import fix_report
+        from kschedctl.reports.suggest.build import fix_report  # rarely needed
 
         self._searches_left -= 1
-        if reason.rule != MULTI_ATTACH_RULE:
-            return list(map(fix_report, fixes_by_replacement(self._cluster, workload, reason)))
-        return [fix_report(fix) for fix in fixes_for_all(self._cluster, (), [workload]) if fix.is_complete]
+        return list(map(fix_report, start_fixes(self._cluster, workload, reason)))
+
+
+def start_fixes(cluster: Cluster, workload: WorkloadKey, reason: BlockReason) -> list[Fix]:
+    """Return the deletion of a pod that is stuck at an old revision, or what lets a pod get its volume."""
+    if reason.rule not in _FIXABLE_RULES or reason.blocker is None:
+        return []
+    from kschedctl.operations.shared.fixes.pod_questions import fixes_by_replacement, fixes_for_all  # rarely needed
+
+    if reason.rule != MULTI_ATTACH_RULE:
+        return fixes_by_replacement(cluster, workload, reason)
+    return [fix for fix in fixes_for_all(cluster, (), [workload]) if fix.is_complete]
 
 
 def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:

@@ -108,7 +108,7 @@ def _ranks(risk: WorkloadRisk) -> tuple[int, int, int]:
 
 
 def _ranked(report: Check, rows: Sequence[RiskRow]) -> list[RiskRow]:
-    """Lead with what decides the verdict. Beside the risks of other workloads, what is stuck now comes last."""
+    """Lead with what decides the verdict. A row that joins several causes has no one step, so it comes last."""
     deciding = report.failing or [risk for risk in report.risks if risk.may_fail(report.fail_on)]
     # Many clusters have no room for a zone, and chance picks the victims. That leads only if nothing else decides.
     firm = [risk for risk in deciding if risk.likelihood == "certain" or not _is_zone_shortage(risk)]
@@ -120,7 +120,7 @@ def _ranked(report: Check, rows: Sequence[RiskRow]) -> list[RiskRow]:
     def urgency(row: RiskRow) -> tuple[int, ...]:
         risk = row.first
         return (
-            risk.event is DisruptionKind.NOW and has_others,
+            has_others and len({_cause(report, member) for member in row.risks}) > 1,
             id(risk) not in leading,
             _is_zone_shortage(risk),
             risk.likelihood == "possible" and not _is_zone_shortage(risk),

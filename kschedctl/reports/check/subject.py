@@ -138,6 +138,8 @@ def _overview(
         step_scope=_step_scope(report, first, served.fixes),
     )
     subject = replace(subject, state=partial(_state, risks), overview=form)
+    if first.event is DisruptionKind.NOW:  # A cell has no room for the cause that the step removes.
+        subject = replace(subject, evidence=[f"{_diagnosis(report, risks)[0]}.", *subject.evidence])
     answer = replace(answer, blocked=served.blocked, fixes=served.fixes)
     return subject, _without_summaries(answer) if report.verdict == "yes" else answer
 

@@ -30,7 +30,7 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
         UsageError: The reference is ambiguous, or has no type and no such pod exists.
     """
     namespace = namespace or "default"
-    if (reference := match_reference(reference_text, namespace, lambda: objects)) is not None:
+    if (reference := match_reference(reference_text, namespace, lambda: objects, prefers_pending=True)) is not None:
         return reference
     *prefix_parts, name = reference_text.split("/", 2)
     if len(prefix_parts) == 2:
@@ -55,7 +55,7 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
 
 def named_object(store: Store, reference_text: str, namespace: str | None) -> TopLevel | None:
     """Return the namespaced object that a command line names, if it exists."""
-    reference = match_reference(reference_text, namespace or "default", lambda: store.objects)
+    reference = match_reference(reference_text, namespace or "default", lambda: store.objects, prefers_pending=True)
     if reference is None or (kind := find_kind(reference.kind)) is None:
         return None
     return store.find(kind.type, reference.name, reference.namespace)

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.diagnosis.other_schedulers import scheduler_refusal
 from kschedctl.causes.reasons import SHORTAGES, main_reason
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import ReplicasTogether, stuck_rollout_cause
@@ -148,6 +149,10 @@ class Diagnoser:
         own = [pod for pod in pods if pod.reason and pod.reason.code == reason.code]
         if reason.code in _UNJUDGED_CODES:
             self.unjudged[key] = own[0].pod
+            # The record of a pod's own scheduler is a fact, although that scheduler is not simulated.
+            for pod in own if reason.code == BlockCode.OTHER_SCHEDULER else ():
+                if pod.was_pending and (recorded := scheduler_refusal(self._cluster.records, pod.pod)):
+                    return replace(next(blocked_pods([pod])), cause=recorded, pod_count=pod_count(pods))
             return None
         if (refusal := self.refusals.get(key)) is not None and reason.code == refusal.code:
             reason = replace(reason, text=refusal.message, next_step=refusal.next_step, wording=wording_of(refusal))

@@ -201,11 +201,11 @@ def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) ->
 
 def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[Fix]:
     """Return the fixes with which a pod and all workloads that it waits for get their pods, or at least the root."""
-    if not root.is_simulated:
-        return [limited_by(fix, STILL_FAILS) for fix in _fixes_for_root_alone(request.loaded_cluster, root)[:1]]
     keys = [key_of_named(link.waits_for) for link in root.links]
-    fixes = fixes_for_all(request.loaded_cluster, [request], keys)
-    return [fix for fix in fixes if fix.is_complete]
+    fixes = fixes_for_all(request.loaded_cluster, [request], keys) if root.is_simulated else []
+    if complete := [fix for fix in fixes if fix.is_complete]:
+        return complete
+    return [limited_by(fix, STILL_FAILS) for fix in _fixes_for_root_alone(request.loaded_cluster, root)[:1]]
 
 
 def _fixes_for_root_alone(cluster: Cluster, root: ChainRoot) -> list[Fix]:

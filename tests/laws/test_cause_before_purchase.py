@@ -1,0 +1,112 @@
+"""A wrong setting or a failing agent behind a shortage is on the default screen of every command."""
+
+import pytest
+
+from tests.laws.files import write_objects
+from tests.laws.screens import show
+from tests.support import manifests as m
+from tests.support.cases import labeled, patched
+from tests.support.causes import GPU, gpu_spec
+from tests.support.check_clusters import app, running
+from tests.support.missing_providers import pod_with_volume_in_zone_a
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+every_command = pytest.mark.parametrize("command", ["explain", "simulate", "check"])
+
+FULL_ZONE_A = [m.node("a1"), m.node("b1", "b"), *app("web", "a1", cpu=3800)]
+GPU_TAINT = {"key": GPU, "effect": "NoSchedule"}
+
+
+def screen_of(command, objects):
+    return show(f"{command} -c {write_objects('cluster.json', objects)}")
+
+
+def cause_of(screen, name):
+    return next(entry.leading_cause for entry in screen.blocked if entry.workload.name == name)
+
+
+@every_command
+@pytest.mark.slow("selector-explain", "shortage-simulate")
+@pytest.mark.parametrize("fields", [{}, {"nodeSelector": {m.ZONE: "b"}}], ids=["shortage", "selector"])
+def test_binding_mode_leads_for_a_new_volume(command, fields):
+    screen = screen_of(command, [*FULL_ZONE_A, *pod_with_volume_in_zone_a("12:00:02", **fields)])
+
+    assert cause_of(screen, "db").settings[0].path == "/volumeBindingMode"
+    (action,) = screen.first_step.actions
+    assert "WaitForFirstConsumer" in action.instruction
+    assert not action.commands
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        pod_with_volume_in_zone_a("09:00:00"),
+        pod_with_volume_in_zone_a("12:00:02", mode="WaitForFirstConsumer"),
+        pod_with_volume_in_zone_a("12:00:02", cpu=9000),
+    ],
+    ids=["old volume", "delayed binding", "fits nowhere"],
+)
+def test_no_one_is_told_to_recreate_a_volume_that_is_not_misplaced(objects):
+    screen = screen_of("explain --no-fixes", [*FULL_ZONE_A, *objects])
+
+    assert not cause_of(screen, "db").next_step_first
+    assert "recreate" not in screen.text
+
+
+@every_command
+@pytest.mark.slow("agent-loses-its-place-explain")
+@pytest.mark.parametrize("problem", ["agent-loses-its-place", "agent-rollout-on-full-node"], indirect=True)
+def test_priority_of_a_daemon_set_precedes_any_node(problem, command):
+    screen = show(f"{command} -c after.json")
+
+    assert any("priorityClassName" in line for line in screen.first_step.actions[0].commands)
+    assert ("cannot be rescheduled" in " ".join(screen.first_step.actions[0].price)) == (
+        problem.name == "agent-loses-its-place"
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "problem", ["agent-rollout-on-full-node", "daemonset-without-priority", "injected-daemonset-grew"], indirect=True
+)
+def test_gate_that_forbids_preemption_still_offers_the_priority(problem):
+    assert "PriorityClass" in show("gate -f release.yaml -c before.json").text
+
+
+def failing_agent(name, reason="CrashLoopBackOff"):
+    spec = m.pod_spec(10, tolerations=[GPU_TAINT], nodeSelector={"kubernetes.io/hostname": "g1"})
+    agent, pod = running(m.workload("DaemonSet", name, spec), "g1")
+    container = {"name": spec["containers"][0]["name"], "state": {"waiting": {"reason": reason}}}
+    status = {"containerStatuses": [container], "conditions": [{"type": "Ready", "status": "False"}]}
+    return [agent, patched(pod, status=status)]
+
+
+def gpu_node(name, count=0):
+    return patched(m.node(name), spec={"taints": [GPU_TAINT]}, status={"allocatable": {GPU: str(count)}})
+
+
+def trainer(*nodes):
+    return running(m.deployment("trainer", len(nodes), gpu_spec(1, tolerations=[GPU_TAINT])), *nodes)
+
+
+@pytest.mark.parametrize("agent", ["nvidia-driver", "toolkit"])
+@pytest.mark.parametrize("others", [trainer(""), [gpu_node("g2", 1), *trainer("g2", "")]], ids=["none", "in use"])
+def test_failing_agent_on_a_node_without_its_devices_is_named(agent, others):
+    screen = screen_of("explain deploy/trainer -n shop --no-fixes", [gpu_node("g1"), *failing_agent(agent), *others])
+
+    assert f"shop/{agent}" in screen.text
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [gpu_node("g1"), *failing_agent("toolkit", "PodInitializing")],
+        [labeled(m.node("g1"), {"pool": "cpu"}), *failing_agent("toolkit")],
+    ],
+    ids=["starting", "without hardware"],
+)
+def test_agent_without_a_say_is_not_named(objects):
+    screen = screen_of("explain deploy/trainer -n shop --no-fixes", [*objects, gpu_node("g2", 1), *trainer("g2", "")])
+
+    assert screen.exit_code == 1
+    assert "toolkit" not in screen.text

@@ -1,0 +1,65 @@
+"""A blocked workload gets the same cause and the same kind of first step from every command."""
+
+import pytest
+
+from tests.laws.problems import problems_with
+from tests.laws.routes import answers_by_route
+from tests.laws.screens import show
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.check_clusters import app
+
+_NOT_YET = "the cause arose after the release, so the earlier snapshot cannot show it"
+_BY_CHANCE = "the zone of a new volume is still open, so the gate has a doubt with the same step, and no cause"
+EXCEPTIONS = {
+    "agent-rollout-on-full-node": {"gate": "a gate forbids preemption, so the PriorityClass is its alternative"},
+    "both-replicas-in-the-lost-zone": {"gate": _NOT_YET},
+    "claim-is-a-helm-hook": {"gate": "the release can still keep the PVC from being deleted"},
+    "class-is-not-defined": {"gate": "the release can still name another class, but an existing PVC cannot"},
+    "disk-made-before-the-pod": {"gate": _BY_CHANCE},
+    "disk-made-in-another-zone": {"gate": _BY_CHANCE},
+    "gpu-group-stays-at-zero": {"gate": "Cluster Autoscaler has yet to record that it declines"},
+    "gpu-node-never-initializes": {"gate": _NOT_YET},
+    "injected-daemonset-grew": {
+        "gate": "known gap: a cut is sized for one node, and only the gate happens to start at the fullest"
+    },
+    "scale-down-kills-a-job": {
+        "simulate": "no pod is left to schedule, so the failed Job is a warning with the same step",
+        "gate": _NOT_YET,
+    },
+    "scheduler-is-down": {"check": "it states the same blocker for the cluster, not for a workload", "gate": _NOT_YET},
+    "selected-pool-is-full": {"gate": "the same shortage first hits the release's own workload"},
+    "undeclared-startup-taint": {
+        "check": "it counts the node that Karpenter launches, and gives the same cause and step for a lost zone",
+        "gate": _NOT_YET,
+    },
+}
+"""For some problems, the routes that differ from `explain` without arguments, and why."""
+
+
+@pytest.mark.all_orders
+@pytest.mark.slow("surge-pod-anti-affinity", "pod-limit-during-drain")
+@pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
+def test_routes_agree_on_the_cause_and_the_first_step(problem):
+    answers = answers_by_route(problem)
+
+    differing = {route for route, answer in answers.items() if answer != answers["explain"]}
+    assert differing == set(EXCEPTIONS.get(problem.name, ())), answers
+
+
+@pytest.mark.parametrize("is_rejected", [True, False])
+def test_check_fails_on_what_another_scheduler_has_recorded(in_tmp_path, is_rejected):
+    *owners, pod = app("db", "", pod={"schedulerName": "other"})
+    rejection = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
+    pod["status"] = {"phase": "Pending", "conditions": [rejection] if is_rejected else []}
+
+    report = cli.ask_json("check", [m.node("a1"), *owners, pod]).report
+
+    assert report["verdict"] == ("no" if is_rejected else "unknown")
+    assert [entry["cause"]["type"] for entry in report["blocked"]] == ["SchedulerRefuses"] * is_rejected
+
+
+@pytest.mark.parametrize("problem", ["operator-pod-lost-its-claim"], indirect=True)
+def test_custom_resource_stands_for_its_pending_pod_in_a_question_but_not_in_a_change(problem):
+    assert show("explain cluster/orders -n data -c after.json --no-fixes").exit_code == 1
+    assert show("simulate --delete data/cluster/orders -c after.json --no-fixes").exit_code == 2
