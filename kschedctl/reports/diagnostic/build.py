@@ -84,7 +84,8 @@ def _no(
 
     # If only a blocker makes it a no, and the table has nothing blocked, the total would read as a yes.
     if subject.overview and (answer.simulated != "yes" or subject.overview.listed):
-        text, diagnostic = subject.result, overview_diagnostic(subject, subject.overview, answer)
+        text = subject.result
+        diagnostic = overview_diagnostic(subject, subject.overview, answer)
     else:
         text, diagnostic = failure_diagnostic(subject, answer)
     # What --since has found is evidence already. That it has found nothing is an answer too.

@@ -72,7 +72,8 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     if tables and report.possible and report.verdict != "no":
         leading_table = replace(tables[0], notes=list(bound_notes(report)))
         subject = replace(subject, overview=OverviewForm(table=leading_table))
-        tables, screen_tables = tables[1:], screen_tables[1:]
+        tables = tables[1:]
+        screen_tables = screen_tables[1:]
     report_document = ReportDocument(
         header_line=header_line(report, context.now),
         nodes=report.rooms,
