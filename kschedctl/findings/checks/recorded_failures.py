@@ -416,12 +416,13 @@ def _unscheduled_clause(contradiction: Contradiction) -> str:
     return "the cluster leaves pods pending that fit in the simulation"
 
 
-def _finding(
-    check: CheckDefinition, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
-) -> Finding:
+def _clause(contradiction: Contradiction) -> str:
+    """Say what fails: something that workloads share, such as a pool, or else one workload at its stage."""
     record = contradiction.record
     scope = contradiction.scope
-    clause = {
+    if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then
+        return f"the autoscaler has recently declined to add any node for {title_of(record.subject)}"
+    shared_failures = {
         "Pool": f"the autoscaler has recently failed or declined to add a node to pool {scope.name}",
         "Node": f"a pod already fails to start on node {scope.name}",
         "Image": f"the cluster currently fails to pull image {scope.name}",
@@ -431,32 +432,52 @@ def _finding(
         "Webhook": f"the API server currently cannot call webhook {scope.name}, which must admit the new pods",
         "Binding": f"a webhook currently keeps the scheduler from binding pods in namespace {scope.name}",
         "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
-    }.get(scope.kind) or {
-        Stage.CREATE: f"the API server currently refuses the pods of {title_of(scope)}",
-        Stage.SCHEDULE: _unscheduled_clause(contradiction),
-        Stage.START: f"{pods_of([scope], 'a pod')} already fails to start",
-    }[contradiction.stage]
-    if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then
-        clause = f"the autoscaler has recently declined to add any node for {title_of(record.subject)}"
-    recorded = as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
+    }
+    if scope.kind in shared_failures:
+        return shared_failures[scope.kind]
+    if contradiction.stage is Stage.CREATE:
+        return f"the API server currently refuses the pods of {title_of(scope)}"
+    if contradiction.stage is Stage.SCHEDULE:
+        return _unscheduled_clause(contradiction)
+    return f"{pods_of([scope], 'a pod')} already fails to start"
+
+
+def _recorded_sentence(contradiction: Contradiction) -> str:
+    record = contradiction.record
     if contradiction.outcome:
-        recorded = f"The autoscaler added a node for {title_of(record.subject)}, but {contradiction.outcome}."
-    failure = start_failure_of(record.reason, record.message)
-    step = failure.next_step if failure else step
-    commands = [kubectl_on("describe", record.subject)] if check is RECORDED_START_FAILURE and not step else []
+        return f"The autoscaler added a node for {title_of(record.subject)}, but {contradiction.outcome}."
+    return as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
+
+
+def _step_and_commands(check: CheckDefinition, contradiction: Contradiction, known_step: str) -> tuple[str, list[str]]:
+    """Choose the advice. A failure to start that has no known step sends the user to the pod's Events."""
+    record = contradiction.record
+    scope = contradiction.scope
     if scope.kind in ("Namespace", "Webhook"):  # only a webhook that cannot be called has such a scope
         from kschedctl.admission.refusal_wording import refusal_wording
 
         wording = refusal_wording(record.message, record.subject.namespace)
-        step = wording.advice
-        commands = list(wording.commands)
-    if commands and scope.kind == "Node":
+        return wording.advice, list(wording.commands)
+    if known_step or check is not RECORDED_START_FAILURE:
+        return known_step, []
+    commands = [kubectl_on("describe", record.subject)]
+    if scope.kind == "Node":
         step = f"Check that pod's Events and the kubelet on {scope.name}. If the node is broken, repair or remove it"
+        return step, commands
+    return "", commands
+
+
+def _finding(
+    check: CheckDefinition, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
+) -> Finding:
+    record = contradiction.record
+    failure = start_failure_of(record.reason, record.message)
+    next_step, commands = _step_and_commands(check, contradiction, failure.next_step if failure else step)
     return check.finding(
-        clause,
+        _clause(contradiction),
         [record.subject],
-        evidence=[as_sentence(failure.cause) if failure else "", recorded],
+        evidence=[as_sentence(failure.cause) if failure else "", _recorded_sentence(contradiction)],
         weight=weight,
-        next_step=step,
+        next_step=next_step,
         commands=commands,
     )

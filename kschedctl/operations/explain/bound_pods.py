@@ -13,13 +13,16 @@ from kschedctl.causes.base import key_of_named
 from kschedctl.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.cause.build import cause_report
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.build import ReportHeader, bound_explanation
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
 from kschedctl.reports.fixes import FixReport
+from kschedctl.reports.model import PodSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
@@ -107,34 +110,67 @@ def bound_pod_reports(
     if not pod_records:
         return []
     records = cluster.records
-    header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
     start_rule = StartRule(cluster.session, records)
-    pod_counts = cache(partial(ready_and_desired, records))
+    explainer = _BoundPodExplainer(cluster, start_rule)
     failing = (shortfall for shortfall in known if shortfall.reason.code == BlockCode.NOT_STARTED)
     known_by_pod = {pod.full_name: shortfall for shortfall in failing for pod in shortfall.pods}
     reports = []
     for pod_record in pod_records:
         pod = pod_record.pod.source or running_pod(pod_record.pod, pod_record.pod.node_name)
-        shortfall = known_by_pod.get(pod.full_name) or bound_pod_shortfall(records, start_rule, pod)
         request = PodEvaluationRequest(cluster, pod_record, cluster.place)
         summary = request.pod_summary(priority=pod_record.priority, running_on=pod.spec.node_name)
-        state = _not_started(pod, shortfall, start_rule, records)
-        if shortfall is None and (slow := slow_pod_wording(records, pod)):
-            caveat = caveat_of(waiting_finding(records.store.workload_of(pod), slow), cluster.allowed_caveats)
-            doubting = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, caveat))
-            report = bound_explanation(replace(state, starting=False, wording=slow), doubting, summary)
+        if shortfall := known_by_pod.get(pod.full_name) or bound_pod_shortfall(records, start_rule, pod):
+            reports.append(explainer.blocked(pod, summary, shortfall))
+        elif wording := slow_pod_wording(records, pod):
+            reports.append(explainer.slow(pod, summary, wording))
         else:
-            report = bound_explanation(state, header, summary)
-        if (record := records.start_failure(pod)) is not None:
-            report = replace(report, records=[record_report(record)])
-        if shortfall is not None:
-            report = replace(report, shortfall=shortfall_report(shortfall, 1, *pod_counts(shortfall.workload)))
-        if shortfall is not None and shortfall.reason.rule == OLD_REVISION:
-            from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
-
-            report = replace(report, cause=cause_report(cause_of_reason(shortfall.reason, shortfall.workload)))
-        reports.append(report)
+            reports.append(explainer.starting(pod, summary))
     return reports
+
+
+class _BoundPodExplainer:
+    """Builds the report for each of the three states of a bound pod."""
+
+    def __init__(self, cluster: Cluster, start_rule: StartRule) -> None:
+        self._cluster = cluster
+        self._records = cluster.records
+        self._start_rule = start_rule
+        self._header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+        self._pod_counts = cache(partial(ready_and_desired, cluster.records))
+
+    def blocked(self, pod: Pod, summary: PodSummary, shortfall: Shortfall) -> Explanation:
+        """Report a pod that cannot start."""
+        state = _not_started(pod, shortfall, self._start_rule, self._records)
+        return replace(
+            self._report(pod, state, self._header, summary),
+            shortfall=shortfall_report(shortfall, 1, *self._pod_counts(shortfall.workload)),
+            cause=_old_revision_cause(shortfall),
+        )
+
+    def slow(self, pod: Pod, summary: PodSummary, wording: Wording) -> Explanation:
+        """Report a pod that is overdue for no known reason, which makes the result uncertain."""
+        cluster = self._cluster
+        caveat = caveat_of(waiting_finding(self._records.store.workload_of(pod), wording), cluster.allowed_caveats)
+        header = ReportHeader(cluster.scheduler_summary(None), with_caveats(cluster.summary, caveat))
+        state = replace(_not_started(pod, None, self._start_rule, self._records), starting=False, wording=wording)
+        return self._report(pod, state, header, summary)
+
+    def starting(self, pod: Pod, summary: PodSummary) -> Explanation:
+        """Report a pod that may still start in time."""
+        return self._report(pod, _not_started(pod, None, self._start_rule, self._records), self._header, summary)
+
+    def _report(self, pod: Pod, state: NotStarted, header: ReportHeader, summary: PodSummary) -> Explanation:
+        report = bound_explanation(state, header, summary)
+        failure = self._records.start_failure(pod)
+        return report if failure is None else replace(report, records=[record_report(failure)])
+
+
+def _old_revision_cause(shortfall: Shortfall) -> RootCause | None:
+    if shortfall.reason.rule != OLD_REVISION:
+        return None
+    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+
+    return cause_report(cause_of_reason(shortfall.reason, shortfall.workload))
 
 
 def _not_started(pod: Pod, shortfall: Shortfall | None, start_rule: StartRule, records: Records) -> NotStarted:

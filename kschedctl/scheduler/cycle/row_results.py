@@ -124,11 +124,18 @@ class RowResults(Struct, eq=False):
             self.changed_rows.extend(rows)
 
     def _evaluate_all(self, cluster: ClusterState) -> None:
+        """Evaluate every row from scratch, and make the caches that build on these results do the same."""
         if self._formula is not None and (resource_table := ResourceTable.for_cluster(cluster)) is not None:
-            self.passes[:], self.total[:] = self._formula.evaluate(resource_table.columns, ARRAY_OPS)
+            passing_mask, total_scores = self._formula.evaluate(resource_table.columns, ARRAY_OPS)
         else:
-            self.passes[:], self.total[:] = self._run_plugins(Rows(cluster))
+            passing_mask, total_scores = self._run_plugins(Rows(cluster))
+        self.passes[:] = passing_mask
+        self.total[:] = total_scores  # in place, because `total_by_row` shares this memory
+
+        # The results now include every pod move so far, so the next `catch_up` reads only later ones.
         self.cursor.position = self.cursor.log.end
+
+        # Dependent caches watch these two to learn what to recompute, and any row may have changed.
         self.passes_version += 1
         self.changed_rows.invalidate()
 

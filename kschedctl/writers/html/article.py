@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,6 +16,7 @@ from kschedctl.reports.layout.document import (
     HeatMap,
     KeyFigure,
     ReasonsTable,
+    RenderableBlock,
     ReportDocument,
     blocks_for_medium,
 )
@@ -44,45 +46,79 @@ def quiet_article(document: ReportDocument) -> Markup:
 def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
     """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
-    facts = blocks[: document.fact_count]
     diagnostic = document.diagnostic or Diagnostic()
-    panels = [
-        _passage(passage)
-        for passage in first_cause_passages(replace(diagnostic, steps=with_best_alternatives(diagnostic.steps)))
-    ]
-    panels += _further_panels(diagnostic)
-    if diagnostic.table:
-        panels.insert(0, render_block(diagnostic.table))
+    panels = list(_panels(diagnostic))
     if document.is_index:
         return element("article", *_header(document), *map(render_block, blocks), *panels, class_="index")
-    pool_chart = next((chart for chart in charts if isinstance(chart, PoolChart)), None)
+
+    facts = blocks[: document.fact_count]
     if diagnostic.table:
-        pool_chart, leading_blocks = None, facts
-        summary = element("div", *panels, *map(render_block, facts), class_="summary")
-    elif pool_chart is None:
-        main_table = next((block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)), None)
-        leading_blocks = facts or ([main_table] if main_table and document.diagnostic else blocks[:1])
-        summary = element("div", *panels, *map(render_block, leading_blocks), class_="summary capped")
+        summary = _full_summary(panels, facts)
+    elif pool_chart := next((chart for chart in charts if isinstance(chart, PoolChart)), None):
+        summary = _summary_beside_chart(panels, facts, pool_chart)
     else:
-        charts = [chart for chart in charts if chart is not pool_chart]
-        leading_blocks = facts
-        text_column = [element("div", *panels, class_="summary")] if panels else []
-        summary = element("div", *text_column, render_chart(pool_chart), class_="overview")
-    article_elements = [*_header(document), summary]
-    if pool_chart is not None:  # The column beside that chart is too narrow for tables.
-        article_elements += map(render_block, facts)
-    if charts:
-        figures = [
-            render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix) for chart in charts
-        ]
-        article_elements += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
-    details = [_passage(step_paragraphs(step, "Alternative")) for step in diagnostic.steps[2:]]
+        summary = _capped_summary(panels, facts or _main_blocks(document, blocks))
+
+    figures = [
+        render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix)
+        for chart in charts
+        if not summary.shows(chart)
+    ]
+    details = list(_details(diagnostic, [block for block in blocks if not summary.shows(block)]))
+    sections = [*_header(document), *summary.elements]
+    if figures:
+        sections += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
+    if charts and details:
+        sections.append(element("h2", "Details", class_="rule"))
+    return element("article", *sections, *details, data_node_suffix=document.node_suffix or None)
+
+
+@dataclass(frozen=True)
+class _Summary:
+    """The top of a report, and the blocks and charts in it, which are not repeated below."""
+
+    elements: Sequence[Markup]
+    contents: Sequence[RenderableBlock | Chart]
+
+    def shows(self, part: RenderableBlock | Chart) -> bool:
+        return any(part is shown for shown in self.contents)
+
+
+def _full_summary(panels: Sequence[Markup], facts: Sequence[RenderableBlock]) -> _Summary:
+    return _Summary([element("div", *panels, *map(render_block, facts), class_="summary")], facts)
+
+
+def _capped_summary(panels: Sequence[Markup], blocks: Sequence[RenderableBlock]) -> _Summary:
+    return _Summary([element("div", *panels, *map(render_block, blocks), class_="summary capped")], blocks)
+
+
+def _summary_beside_chart(panels: Sequence[Markup], facts: Sequence[RenderableBlock], chart: PoolChart) -> _Summary:
+    """Put the facts below the chart, because the column beside it is too narrow for tables."""
+    text_column = [element("div", *panels, class_="summary")] if panels else []
+    overview = element("div", *text_column, render_chart(chart), class_="overview")
+    return _Summary([overview, *map(render_block, facts)], [chart, *facts])
+
+
+def _main_blocks(document: ReportDocument, blocks: Sequence[RenderableBlock]) -> Sequence[RenderableBlock]:
+    """Return the first table of a report with a diagnostic, or else the first block."""
+    tables = [block for block in blocks if isinstance(block, Table | ReasonsTable | HeatMap)]
+    return tables[:1] if tables and document.diagnostic else blocks[:1]
+
+
+def _details(diagnostic: Diagnostic, blocks: Sequence[RenderableBlock]) -> Iterator[Markup]:
+    for step in diagnostic.steps[2:]:
+        yield _passage(step_paragraphs(step, "Alternative"))
     if diagnostic.details:
-        details.append(render_facts(FactList.from_pairs(diagnostic.details)))
-    details += (render_block(block) for block in blocks if not any(block is shown for shown in leading_blocks))
-    if (charts or pool_chart) and details:
-        article_elements.append(element("h2", "Details", class_="rule"))
-    return element("article", *article_elements, *details, data_node_suffix=document.node_suffix or None)
+        yield render_facts(FactList.from_pairs(diagnostic.details))
+    yield from map(render_block, blocks)
+
+
+def _panels(diagnostic: Diagnostic) -> Iterator[Markup]:
+    if diagnostic.table:
+        yield render_block(diagnostic.table)
+    with_best_steps = replace(diagnostic, steps=with_best_alternatives(diagnostic.steps))
+    yield from map(_passage, first_cause_passages(with_best_steps))
+    yield from _further_panels(diagnostic)
 
 
 def _further_panels(diagnostic: Diagnostic) -> Iterator[Markup]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import reduce
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -63,14 +63,33 @@ def with_dry_run(
     with ThreadPoolExecutor(_THREADS) as pool:
         try:
             run.send_manifests(manifests.raw_input.documents, pool)
-            objects = tuple(pool.map(run.with_server_pod, range(len(manifests.objects))))
+            pod_results = list(pool.map(run.try_pod, range(len(manifests.objects))))
         finally:
             pool.shutdown(cancel_futures=True)
-    results = DryRunResults(run.manifest_answers, dict(sorted(run.pod_answers.items())), tuple(run.changed))
+    pod_answers = {ObjectName(*workload_key(obj)): answer for obj, answer in pod_results if answer is not None}
+    results = DryRunResults(run.manifest_answers, dict(sorted(pod_answers.items())), tuple(run.changed))
     answers = (*results.manifests.values(), *results.pods.values())
     if skipped_count := sum(answer.outcome is DryRunOutcome.SKIPPED for answer in answers):
         observer.warning(f"skipped {skipped_count} of {plural(len(answers), 'dry run')} (caveat dry-run-skipped)")
-    return replace(manifests, objects=objects, dry_run=results)
+    return replace(manifests, objects=tuple(obj for obj, _ in pod_results), dry_run=results)
+
+
+class _SamplePod(NamedTuple):
+    """One pod of a manifest."""
+
+    pod: Pod
+    written_spec: ManifestPodSpec
+    generated: Sequence[TopLevel]
+    """The objects that controllers would create for the pod, and that the server therefore lacks."""
+
+
+def _sample_pod(obj: TopLevel, cluster_objects: Sequence[TopLevel]) -> _SamplePod | None:
+    if isinstance(obj, Pod) and isinstance(obj.spec, ManifestPodSpec):
+        return _SamplePod(obj, obj.spec, ())
+    if isinstance(obj, WORKLOAD_TYPES) and isinstance(spec := pod_template(obj).spec, ManifestPodSpec):
+        expansion = template_pod(obj, cluster_objects)
+        return _SamplePod(expansion.pods[0], spec, expansion.others) if expansion.pods else None
+    return None
 
 
 class _DryRun:
@@ -95,7 +114,6 @@ class _DryRun:
         self._replies: dict[int, tuple[DryRunAnswer, Reply]] = {}
         """The result for the manifest of each decoded object, by its index."""
         self.manifest_answers: dict[ObjectName, DryRunAnswer] = {}
-        self.pod_answers: dict[ObjectName, DryRunAnswer] = {}
 
     def send_manifests(self, documents: Sequence[ManifestDocument], pool: ThreadPoolExecutor) -> None:
         documents = [
@@ -148,37 +166,29 @@ class _DryRun:
         may_recreate = typed is not None and self._release.may_recreate(typed)
         return name, self._client.apply(body, resource["name"], may_recreate=may_recreate)
 
-    def with_server_pod(self, index: int) -> TopLevel:
-        """Create one pod of an object, and return the object with the pod that the server returned."""
+    def try_pod(self, index: int) -> tuple[TopLevel, DryRunAnswer | None]:
+        """Send one pod of an object. Return the object with the server's pod, and the answer if it has a pod."""
         obj = self._manifests.objects[index]
         manifest_answer, manifest_reply = self._replies.get(index, (_ACCEPTED, Reply(0)))
-        if (
-            not isinstance(obj, (Pod, *WORKLOAD_TYPES))
-            or id(obj) in self._unapplied_ids
-            or manifest_answer.outcome in (DryRunOutcome.REJECTED, DryRunOutcome.NO_NAMESPACE)
-        ):
-            return obj
-        spec = (obj if isinstance(obj, Pod) else pod_template(obj)).spec
-        expansion = None if isinstance(obj, Pod) else template_pod(obj, self._cluster_objects)
-        pod = obj if isinstance(obj, Pod) else next(iter(expansion.pods if expansion else ()), None)
-        if pod is None or not isinstance(spec, ManifestPodSpec):
-            return obj
-        answer, reply = self._send_pod(obj, pod, spec, expansion.others if expansion else (), manifest_reply)
-        try:
-            returned = reply.stored and reduce_object(decode(reply.stored, Pod))
-        except SchemaMismatchError:
-            returned = None
-            answer = DryRunAnswer(DryRunOutcome.FAILED, "the response is not a pod")
-        name = ObjectName(*workload_key(obj))
-        self.pod_answers[name] = answer if returned else replace(answer, place=self._manifests.source_locations[index])
-        if not returned:
-            return obj
-        return with_pod_spec(obj, replace(spec, dry_run=DryRunPod(pod, returned)))
+        is_refused = manifest_answer.outcome in (DryRunOutcome.REJECTED, DryRunOutcome.NO_NAMESPACE)
+        if is_refused or id(obj) in self._unapplied_ids:
+            return obj, None
+        sample = _sample_pod(obj, self._cluster_objects)
+        if sample is None:
+            return obj, None
 
-    def _send_pod(
-        self, obj: TopLevel, pod: Pod, spec: ManifestPodSpec, generated: Sequence[TopLevel], manifest_reply: Reply
-    ) -> tuple[DryRunAnswer, Reply]:
-        """Send the pod of `obj`. The server lacks the `generated` objects, which controllers would create for it."""
+        answer, reply = self._send_pod(obj, sample, manifest_reply)
+        locations = self._manifests.source_locations
+        if not reply.stored:
+            return obj, replace(answer, place=locations[index])
+        try:
+            returned = reduce_object(decode(reply.stored, Pod))
+        except SchemaMismatchError:
+            return obj, DryRunAnswer(DryRunOutcome.FAILED, "the response is not a pod", place=locations[index])
+        return with_pod_spec(obj, replace(sample.written_spec, dry_run=DryRunPod(sample.pod, returned))), answer
+
+    def _send_pod(self, obj: TopLevel, sample: _SamplePod, manifest_reply: Reply) -> tuple[DryRunAnswer, Reply]:
+        pod, spec, generated = sample
         if stale := next(self._changes_to_admission(pod), None):
             return DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(stale.kind, stale.name)), Reply(0)
         is_embedded = embedded_template_path(obj) is not None

@@ -80,10 +80,11 @@ class SimulationProbe:
     def reproduce(self, cluster: Cluster, inputs: Rewound) -> Set[WorkloadKey]:
         """See `Probe.reproduce`. The checks are slow, so they run only if the simulation misses a workload."""
         result = self._run(cluster, inputs, _NewPods(self._retried))
-        simulated = self._blocked(cluster, inputs, result)
-        self._needs_checks = simulated != self._workloads
-        self._workloads = self._blocked(cluster, inputs, result)
-        self._needs_checks = simulated != self._workloads
+        simulated = self._workloads.intersection(affected_workloads(result))
+        missed = self._workloads - simulated
+        found_by_checks = (missed & _blocked_by_checks(cluster, inputs, result)) if missed else set()
+        self._workloads = simulated | found_by_checks
+        self._needs_checks = bool(found_by_checks)
         self._rolling = {rollout.workload for rollout in result.rollouts}
         return self._workloads
 
@@ -111,11 +112,15 @@ class SimulationProbe:
         return self._question.run(cluster.session, self._options, spec)
 
     def _blocked(self, cluster: Cluster, inputs: Rewound, result: SimulationResult) -> set[WorkloadKey]:
-        blocked = affected_workloads(result)
+        blocked = set(affected_workloads(result))
         if self._needs_checks:
-            caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
-            blocked += (WorkloadKey.parse(title) for caveat in caveats if caveat.blocks for title in caveat.workloads)
-        return self._workloads.intersection(blocked)
+            blocked |= _blocked_by_checks(cluster, inputs, result)
+        return self._workloads & blocked
+
+
+def _blocked_by_checks(cluster: Cluster, inputs: Rewound, result: SimulationResult) -> set[WorkloadKey]:
+    caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
+    return {WorkloadKey.parse(title) for caveat in caveats if caveat.blocks for title in caveat.workloads}
 
 
 def _with_new_pods(result: SimulationResult) -> set[WorkloadKey]:
