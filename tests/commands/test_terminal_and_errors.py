@@ -58,6 +58,7 @@ def test_progress_is_shown_only_on_a_terminal_and_not_by_forks(monkeypatch, stre
             patch.setattr(os, "getpid", lambda: 0)
             observer.progress("drains", 3, 7)
     assert ("2/7" in sys.stderr.getvalue()) == is_shown
+    assert "3/7" not in sys.stderr.getvalue()
 
 
 @pytest.mark.parametrize(

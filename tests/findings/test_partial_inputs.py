@@ -127,18 +127,24 @@ def test_keep_annotation_wildcard_drops_last_applied_configuration(run):
     assert ("kept-value" in result.out, "hunter2" in result.out) == (True, False)
 
 
-@pytest.mark.slow
+@pytest.mark.slow("karpenter")
 @pytest.mark.parametrize(
-    "key", ["karpenter.sh/do-not-disrupt", "cluster-autoscaler.kubernetes.io/scale-down-disabled"]
+    ("key", "removed"),
+    [
+        ("karpenter.sh/do-not-disrupt", []),
+        ("cluster-autoscaler.kubernetes.io/scale-down-disabled", []),
+        ("example.com/unrelated", ["n2"]),
+    ],
 )
-def test_snapshot_keeps_nodes_protected_from_scale_down(run, key):
+def test_snapshot_keeps_nodes_protected_from_scale_down(run, key, removed):
     Path("held").write_text(json.dumps(list_of(NODES[0], node("n2", {key: "true"}), pod("a"))))
     run("snapshot", "convert", "held", "-o", "snapshot")
 
-    before, after = (run("plan", "--shrink", "-c", path, "-o", "json").out for path in ("held", "snapshot"))
+    for path in ("held", "snapshot"):
+        result = run("plan", "--shrink", "-c", path, "-o", "name")
 
-    assert key in before
-    assert key in after
+        assert result.out.split() == removed
+        assert result.code == (0 if removed else 1)
 
 
 def test_namespace_node_selector_survives_redaction(run):

@@ -55,7 +55,7 @@ def test_parallel_pod_management_creates_all_replicas():
 
 
 def test_next_replica_is_created_once_the_previous_one_is_scheduled():
-    """db-0 fits only after another pod's evictions. The later replicas are created after that."""
+    """db-0 is tried first, but its affinity makes it wait for the anchor. Until then, db-1 does not exist."""
     cluster = [
         node("n1", cpu="4", labels={"disk": "ssd"}),
         pod("anchor", cpu="1", nodeName=None, labels={"app": "anchor"}),
@@ -71,6 +71,14 @@ def test_next_replica_is_created_once_the_previous_one_is_scheduled():
     result = run(cluster, manifests=[first])
 
     assert states(result) == {"anchor": "n1", "db-0": "n1", "db-1": "n1"}
+    assert [(event.pod, event.event_type) for event in result.event_log if "/db-" in event.pod] == [
+        ("default/db-0", "Queued"),
+        ("default/db-0", "FailedScheduling"),
+        ("default/db-0", "Queued"),
+        ("default/db-0", "Scheduled"),
+        ("default/db-1", "Queued"),
+        ("default/db-1", "Scheduled"),
+    ]
 
 
 def test_existing_pending_replica_blocks_only_new_replicas():

@@ -122,20 +122,20 @@ def test_only_inline_disks_of_different_pods_conflict(mine, members, expected):
     assert reasons(decide(cluster(*NODES, *members), pod("p", *mine))) == expected
 
 
-@pytest.mark.parametrize(
-    ("members", "expected"),
-    [
-        pytest.param([pod("q", "c", on="n1")], ["n1", "n2"], id="in use anyway: the count is above zero"),
-        pytest.param([], [], id="nobody else uses it: the nominated pod is not seen"),
-    ],
-)
-def test_nominated_pod_alone_does_not_hold_a_read_write_once_pod_pvc(members, expected):
-    state = cluster(*NODES, *read_write_once_pod_claim("c"), pod("x", "c", priority=20), *members)
+def test_nominated_pod_alone_does_not_hold_a_read_write_once_pod_pvc():
+    state = cluster(*NODES, *read_write_once_pod_claim("c"), pod("x", "c", priority=20))
     state.nominate(pod_named(state, "x").id, "n2")
     decision = decide(state, high_priority_pod("c"))
-    assert list(reasons(decision)) == expected
-    # The nominated pod holds the PVC only on its own node, so the current user can be evicted from the other.
-    assert decision.preemption is None or victims(decision) == {"n1": ["q"]}
+    assert not reasons(decision)
+    assert decision.preemption is None
+
+
+def test_preemption_frees_a_pvc_although_a_pod_nominated_to_another_node_uses_it():
+    state = cluster(*NODES, *read_write_once_pod_claim("c"), pod("x", "c", priority=20), pod("q", "c", on="n1"))
+    state.nominate(pod_named(state, "x").id, "n2")
+    decision = decide(state, high_priority_pod("c"))
+    assert list(reasons(decision)) == ["n1", "n2"]
+    assert victims(decision) == {"n1": ["q"]}
 
 
 def test_preemption_cannot_free_a_pvc_that_a_nominated_pod_uses():
