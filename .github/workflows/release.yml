@@ -1,4 +1,5 @@
-# Builds and tests the wheel, images and archives. For a tag, it also pushes the image and drafts a release.
+# Runs all tests, and builds and tests the wheel, images and archives.
+# If all of that passes for a tag, it pushes the image and drafts a release.
 name: Release
 on:
   push:
@@ -9,6 +10,10 @@ permissions:
 defaults:
   run: {shell: bash}
 jobs:
+  tests:
+    uses: ./.github/workflows/tests.yml
+    with: {full: true}
+
   wheel:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -74,7 +79,7 @@ jobs:
 
   publish:
     if: github.event_name == 'push'
-    needs: [wheel, archive, image]
+    needs: [tests, wheel, archive, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

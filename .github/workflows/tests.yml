@@ -6,21 +6,31 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      full: {description: Also run the slow tests, type: boolean, default: true}
+  workflow_call:
+    inputs:
+      full: {description: Also run the slow tests, type: boolean, required: true}
 permissions:
   contents: read
 concurrency:
-  group: ${{ github.event_name }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
   tests:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.13"] # the oldest and the newest in pyproject.toml
     # This image has conda, which installs the control plane, and Chromium and npm for the browser tests.
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # The full run takes about two CPU hours, and must finish even if a slow runner gives it only one core.
+    timeout-minutes: ${{ (inputs.full || github.event_name == 'schedule') && 240 || 90 }}
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-python@v6
-        with: {python-version: "3.11", cache: pip, cache-dependency-path: pyproject.toml}
+        with: {python-version: "${{ matrix.python }}", cache: pip, cache-dependency-path: pyproject.toml}
       - uses: actions/cache@v5
         with:
           path: ~/.cache/kschedctl/e2e
@@ -28,8 +38,8 @@ jobs:
       - name: Allow the user namespaces that Chromium's sandbox needs
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Run the default checks and tests
-        if: github.event_name == 'pull_request' || github.event_name == 'push'
+        if: github.event_name != 'schedule' && !inputs.full
         run: bash .ci/run
       - name: Run all checks and tests
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        if: github.event_name == 'schedule' || inputs.full
         run: bash .ci/run --full
