@@ -7,7 +7,7 @@ ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 COPY requirements.lock packaging/extras.lock ./
 RUN python3 -m venv /opt/kschedctl \
     && /opt/kschedctl/bin/pip install --quiet --require-hashes --only-binary :all: -r requirements.lock -r extras.lock
-COPY pyproject.toml setup.py README.md LICENSE ./
+COPY pyproject.toml setup.py README.md LICENSE NOTICE ./
 COPY kschedctl kschedctl
 COPY commands commands
 # With --no-index, a dependency that the lock files lack fails the build.

@@ -36,6 +36,29 @@ def test_bundled_extras_are_locked(recipe):
             assert pins.get(requirement.name, "0") in requirement.specifier, "run .ci/lock"
 
 
+@pytest.mark.parametrize("recipe", ["Containerfile", "packaging/build-archive"])
+@pytest.mark.parametrize("name", ["LICENSE", "NOTICE"])
+def test_every_distribution_has_the_legal_files(recipe, name):
+    assert (ROOT / name).is_file()
+    assert name in PROJECT["license-files"]
+    assert re.search(rf"(?m)^(COPY|cp) .*\b{name} ", (ROOT / recipe).read_text())
+
+
+def jobs_of(workflow):
+    return yaml.safe_load((ROOT / ".github/workflows" / workflow).read_text())["jobs"]
+
+
+def test_workflow_tests_the_oldest_and_newest_claimed_python():
+    oldest, *_, newest = re.findall(r"Python :: (3\.\d+)", "\n".join(PROJECT["classifiers"]))
+    assert jobs_of("tests.yml")["tests"]["strategy"]["matrix"]["python"] == [oldest, newest]
+
+
+def test_release_is_published_only_after_the_full_tests():
+    jobs = jobs_of("release.yml")
+    assert jobs["tests"] == {"uses": "./.github/workflows/tests.yml", "with": {"full": True}}
+    assert set(jobs["publish"]["needs"]) == set(jobs) - {"publish"}
+
+
 def test_exporter_agrees_with_the_image():
     *_, deployment = yaml.safe_load_all((ROOT / "fixtures/check/exporter.yaml").read_text())
     pod = deployment["spec"]["template"]["spec"]
