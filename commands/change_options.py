@@ -84,7 +84,8 @@ class ChangeOptions(Struct, frozen=True):
         typer.Option(
             "--changes",
             metavar="FILE",
-            help="Make the changes in a file, such as one from --save-fix, after all others; repeatable.",
+            help="Simulate the changes in a file; repeatable. They come after all others. "
+            "--save-fix writes such a file.",
         ),
     ] = None
     fail_mode: Annotated[

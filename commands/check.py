@@ -96,7 +96,7 @@ def check(
     save_fix: SaveFix = None,
     jobs: Jobs = None,
 ) -> int:
-    """Find the workloads that are stuck now, or that would not come back.
+    """Find workloads that are stuck, or that a restart, drain or node loss would break.
 
     For each workload, this simulates the deletion of its pods and its next rollout, and the loss and the drain of
     each node, and the loss of each zone. Node autoscalers count if the cluster has them. To accept a risk, annotate

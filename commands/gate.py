@@ -114,7 +114,7 @@ def gate(
             "--max-age",
             parser=parse_age,
             metavar="DURATION",
-            help="Exit with code 2 if the snapshot is older than this, such as 7d or 36h.",
+            help="Reject a snapshot older than this, such as 7d.",
         ),
     ] = None,
     output_file: Annotated[
@@ -127,7 +127,7 @@ def gate(
     ignore_pending: IgnorePending = False,
     save_fix: SaveFix = None,
 ) -> int:
-    """Check that a release fits, or the expectations in scenario files, typically in CI.
+    """Check that a release fits, or run scenario files, typically in CI.
 
     Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
     misspelled. Pods of other workloads that were already pending do not count. --survive and --max-utilization add

@@ -117,7 +117,7 @@ AllNamespaces = Annotated[
     bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
 ]
 Recursive = Annotated[bool, typer.Option("--recursive", "-R", help="Read manifest directories recursively.")]
-Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the verdict.")]
+Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the summary.")]
 Debug = Annotated[bool, typer.Option("--debug", hidden=True, help="Print a traceback for internal errors.")]
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Accepted for kubectl compatibility; always enabled.", show_default=False)
@@ -368,7 +368,8 @@ class SchedulerOptions(Struct, frozen=True):
         typer.Option(
             "--autoscale",
             rich_help_panel=_AUTOSCALER_HEADING,
-            help="Count the nodes that Karpenter or Cluster Autoscaler would add.",
+            help="Count the nodes that an autoscaler would add. "
+            "Karpenter and Cluster Autoscaler are the supported ones.",
         ),
     ] = False
     instance_types: Annotated[
@@ -378,7 +379,8 @@ class SchedulerOptions(Struct, frozen=True):
             readable=False,
             metavar="FILE",
             rich_help_panel=_AUTOSCALER_HEADING,
-            help="Catalogue, or JSON from aws ec2 describe-instance-types. Defaults to the types of existing nodes.",
+            help="Node types, as a catalogue or as JSON from aws ec2 describe-instance-types. "
+            "Defaults to those of existing nodes.",
         ),
     ] = None
     node_groups: Annotated[

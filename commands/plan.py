@@ -42,12 +42,12 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 EXAMPLES = """
 kschedctl plan --grow 20% --survive nodes=1
 kschedctl plan --shrink -c prod.json.gz
-kschedctl plan --replace-pool general --catalogue shapes.yaml
+kschedctl plan --replace-pool general --catalogue catalogue.yaml
 kschedctl plan release/ -c prod.json.gz
-kschedctl plan --catalogue shapes.yaml --scale deploy/web=40
-kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
+kschedctl plan --catalogue catalogue.yaml --scale deploy/web=40
+kschedctl plan release/ --catalogue catalogue.yaml --survive zones=1
 kschedctl plan --shrink --right-size vpa
-kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
+kschedctl plan --shrink --catalogue catalogue.yaml --keep pool=db
 """
 _FOR_READERS: Final = (Format.TABLE, Format.WIDE, Format.MARKDOWN, Format.HTML)
 """These formats lead with the safe plan. All others have the bare minimum."""
@@ -62,7 +62,7 @@ class PriceOptions(Struct, frozen=True):
         typer.Option(
             "--catalogue",
             metavar="FILE",
-            help="File of node types and prices. With --shrink, it prices the existing nodes.",
+            help="Catalogue of node types and prices. With --shrink, it prices the existing nodes.",
             show_default="the cluster's own types",
         ),
     ] = None

@@ -20,7 +20,7 @@ SaveFix = Annotated[
     typer.Option(
         "--save-fix",
         metavar="FILE",
-        help="Write the first fix to a file that --changes reads. Without a fix, the file is left as it is.",
+        help="Write the first fix to a file for --changes. If no fix is found, an existing file is left as it is.",
     ),
 ]
 

@@ -8,19 +8,25 @@ from typing import Final
 
 MAX_EXAMPLES: Final = 3
 COMMON_FLAGS: Final[Mapping[str, str]] = {
-    "explain": "--cluster --namespace --selector --node --suggest --output",
-    "check": "--cluster --namespace --selector --fail-on --baseline --output",
-    "preempt": "--cluster --namespace --selector --priority --dry-run --output",
-    "simulate": "--cluster --filename --namespace --scale --drain --add-node --output",
-    "drain": "--cluster --selector --replace --max-surge --force --add-node --output",
-    "capacity": "--cluster --namespace --target --shape --headroom --output",
+    "explain": "--cluster --namespace --selector --node --suggest --save-fix --changes --uncordon --output",
+    "check": "--cluster --namespace --selector --fail-on --baseline --label --listen --interval --output",
+    "preempt": "--cluster --namespace --selector --priority --graph --dry-run --output",
+    "simulate": (
+        "--cluster --filename --namespace --scale --drain --fail-domain --add-node --autoscale --save-fix --changes "
+        "--output"
+    ),
+    "drain": "--cluster --selector --replace --max-surge --platform --force --scale --add-node --output",
+    "capacity": "--cluster --namespace --target --shape --headroom --since --add-node --autoscale --output",
     "compare": "--cluster --to-cluster --to-scheduler-config --to-version --anew --output",
     "plan": "--cluster --grow --shrink --right-size --replace-pool --catalogue --survive --output",
-    "sweep": "--cluster --jobs --results --resume --output",
-    "gate": "--cluster --namespace --survive --max-utilization --base --strict-caveats --output",
-    "render": "--output --base --repo --destination --offline",
+    "sweep": "--cluster --jobs --results --resume --backend --output",
+    "gate": (
+        "--cluster --filename --namespace --survive --max-utilization --base --scale --strict-caveats --max-age "
+        "--output --output-file"
+    ),
+    "render": "--output --base --repo --destination --release --namespace --values --offline",
     "mcp": "--cluster --context --kubeconfig --autoscale",
-    "take": "--context --output --redact --names-to",
+    "take": "--context --namespace --output --redact --names-to",
     "convert": "--output --to --redact --names-to",
     "validate": "--kubernetes-version --feature-gates --output",
     "translate": "--kubernetes-version --output",

@@ -1,6 +1,7 @@
 """The `--help` output of every command."""
 
 import re
+from pathlib import Path
 
 import pytest
 
@@ -29,6 +30,23 @@ FORMATS = {
     ("config", "view"): "yaml, json, table",
     ("snapshot", "rbac"): "yaml, json, table",
 }
+GUIDE_FOLDER = Path(__file__).parents[2] / "docs/guides"
+GUIDES = {
+    "explain": ("pending-pods", "fixes"),
+    "check": ("checking-a-cluster",),
+    "simulate": ("rollouts", "autoscaling"),
+    "drain": ("draining-nodes", "upgrading-node-pools"),
+    "capacity": ("capacity-planning", "managed-clusters"),
+    "gate": ("ci",),
+    "snapshot take": ("snapshots", "connecting"),
+    "snapshot convert": ("snapshots",),
+    "plan": ("capacity-planning",),
+    "preempt": ("queues",),
+    "sweep": ("sweeps",),
+    "render": ("gitops",),
+    "compare": ("comparing-schedulers",),
+}
+"""The guides that teach each command."""
 
 
 def entries(text):
@@ -47,6 +65,22 @@ def entries(text):
         elif line and not line.startswith(" "):
             current = "usage" if line.startswith(("Usage", "Examples")) else None
     return result
+
+
+def flags_in(lines):
+    return set(re.findall(r"(?<!\S)--?[A-Za-z][a-z-]*", " ".join(lines)))
+
+
+@pytest.mark.parametrize("command", GUIDES)
+def test_help_has_the_options_of_its_guides_and_examples(run, command):
+    text = run(*command.split(), "--help").out
+    guides = "".join((GUIDE_FOLDER / f"{name}.md").read_text(encoding="utf-8") for name in GUIDES[command])
+    arguments = re.compile(rf"(?<!')kschedctl {command} ([^|#`\n]*)")
+    in_guides = flags_in(arguments.findall(guides.replace("\\\n", ""))) - {"-q"}  # it only keeps a page short
+    in_examples = flags_in(arguments.findall(text))
+
+    assert in_guides
+    assert (in_guides | in_examples) - flags_in(entries(text)) == set()
 
 
 def test_top_level_help_lists_each_command_once_with_research_last(run):
