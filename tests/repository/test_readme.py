@@ -11,6 +11,7 @@ import yaml
 from jsonschema import Draft202012Validator
 
 from tests.support import cli
+from tools import terminal_picture
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("docs", "fixtures", "kschedctl")
@@ -171,9 +172,21 @@ def test_readme_links_to_an_index_of_every_page():
     assert set(index.parent.rglob("*.md")) - {path for path, _ in links(index)} == {index}
 
 
+def test_readme_is_short():
+    assert len(read(ROOT / "README.md").splitlines()) <= 200
+
+
+@pytest.mark.all_orders
+def test_terminal_picture_is_current_and_self_contained(golden):
+    picture = terminal_picture.picture()
+    assert any(f'<tspan fill="{color}"' in picture for color in terminal_picture.ANSI_COLORS)
+    assert not re.search(r"url\(|href|@import", picture)
+    golden(ROOT / "docs/images/terminal.svg", picture)
+
+
 def test_headline_figures_come_from_the_pages_they_cite():
     section = read(ROOT / "README.md").split("## Accuracy and speed")[1].split("\n## ")[0]
-    claims = section.split("\n- ")[1:]
+    claims = re.findall(r"^\| .*", section, re.MULTILINE)[1:]
     number = re.compile(r"\d+(?:[.,]\d+)*")
     assert claims
     for claim in claims:
