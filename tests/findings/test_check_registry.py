@@ -12,7 +12,8 @@ from kschedctl.findings.registry import all_checks
 
 ROOT = Path(__file__).parents[2]
 SOURCES = [path for package in ("kschedctl", "commands") for path in (ROOT / package).rglob("*.py")]
-TABLE = "| Id | `weight` | `stage` | Meaning |\n|---|---|---|---|\n"
+TABLE = "| Id | `stage` | Meaning |\n|---|---|---|\n"
+WEIGHT_HEADING = "\n### Weight "
 
 
 def calls(path, name):
@@ -59,8 +60,9 @@ def test_every_blocker_and_unknown_has_a_next_step():
 
 def test_manual_lists_every_check(golden):
     page = ROOT / "docs/reference/caveats.md"
-    weights = list(Weight)
-    checks = sorted(all_checks().values(), key=lambda check: (weights.index(check.weight), check.id))
-    rows = "".join(f"| `{c.id}` | {c.weight} | {c.stage} | {c.description} |\n" for c in checks)
-    expected = page.read_text("utf-8").partition(TABLE)[0] + TABLE + rows
+    checks = sorted(all_checks().values(), key=lambda check: check.id)
+    expected = page.read_text("utf-8").partition(WEIGHT_HEADING)[0]
+    for weight in Weight:
+        rows = "".join(f"| `{c.id}` | {c.stage} | {c.description} |\n" for c in checks if c.weight is weight)
+        expected += f"{WEIGHT_HEADING}`{weight}`\n\n{TABLE}{rows}"
     golden(page, expected)
