@@ -1,4 +1,4 @@
-"""Order the fixes of a question by one rule, and leave out those that add nothing.
+"""Order the fixes of a question by their drawbacks, and leave out those that add nothing.
 
 A fix that loses data, uses the control plane or is otherwise disruptive comes last, and one with a lesser harm just
 before. Among the others, the correction of a mistake is first, and a fix that stops a service never precedes a safe
