@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal, ProposedPatch
@@ -43,7 +43,7 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     outcome = "would wait forever to evict" if blocking.waits_forever else "cannot evict"
     evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
-    proposals = () if are_bare else tuple(_relaxations(pdb, blocking))  # maxUnavailable needs a controller.
+    proposals = () if are_bare else tuple(_relaxations(pdb, blocking))  # Nothing would recreate a bare pod.
     return Wording(reason, tuple(evidence), advice, tuple(commands), proposals=proposals)
 
 
@@ -53,7 +53,8 @@ def _relaxations(pdb: PdbState, blocking: BlockingPdb) -> Iterator[Proposal]:
         return
     operations = [add_op(1, "spec", "maxUnavailable")]
     if pdb.source.spec.min_available is not None:
-        operations.append(remove_op("spec", "minAvailable"))
+        # Only a number in minAvailable works for pods whose owner has no replica count.
+        operations = [add_op(pdb.healthy - 1, "spec", "minAvailable")]
     patch = ProposedPatch.of(workload_key(pdb.source), *operations)
     yield Proposal(f"Let PDB {pdb.name} allow one disruption", patches=[patch], is_test_only=True)
 
@@ -165,8 +166,10 @@ def _advice_and_commands(store: Store, pdb: PdbState, blocking: BlockingPdb) -> 
     if pdb.healthy < pdb.expected_pods:
         return [f"Find out why some pods of {title} are missing, and restore them first", describe]
     if pdb.expected_pods == 1:
+        uncountable_pods, _ = split_by_scale(store, pdb)
+        rule = "minAvailable: 0" if uncountable_pods else "maxUnavailable: 1"
         return [
-            f"If its owner accepts downtime in each drain, change {title} to maxUnavailable: 1. For this drain only, "
+            f"If its owner accepts downtime in each drain, change {title} to {rule}. For this drain only, "
             "delete the pod while its node is cordoned. If it is a primary, switch over first"
         ]
     return [f"Ask the owner of {title} whether it can allow one disruption"]

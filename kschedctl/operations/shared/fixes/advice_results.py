@@ -126,7 +126,7 @@ def _after_failure(source: _Source, proposal: Proposal, obstacle: Wording | None
         sentences = [obstacle.advice or "Resolve the second problem first"]
         if proposal.is_repair:  # The advice in words may guess at the precondition that is now known.
             sentences += [f"Then {change}", proposal.consequence]
-        else:
+        elif obstacle.advice != source.next_step:
             sentences.append(f"Then {lower_first(source.next_step)}")
     next_step = join_sentences(*sentences).removesuffix(".")
     return replace(source, failed_test=outcome, next_step=next_step, commands=list(commands))

@@ -107,6 +107,8 @@ def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Seque
     no_effect = replace(NO_BETTER, obstacle=Wording(""))
     for failure in unexplained:
         source = failure.source
+        if proposal.is_test_only and failure.is_like(problem) and _blames_patched_object(failure, proposal):
+            return NO_BETTER  # Only the trial has that problem, because its values stand in for the user's.
         if reason_of(source) != reason_of(problem.source) and proposal not in source.proposals:
             return replace(NO_BETTER, obstacle=_as_obstacle(failure, after.caveats))
     if unexplained:  # A problem with other proposals than before may be partly solved.
@@ -120,6 +122,12 @@ def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Seque
         return NO_BETTER
     has_race = any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts)
     return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race)
+
+
+def _blames_patched_object(failure: _Problem, proposal: Proposal) -> bool:
+    """Return whether a failure is due to an object that a proposal patches, other than the blocked workloads."""
+    patched = {patch.object for patch in proposal.patches} - failure.workloads
+    return any(setting.object in patched for setting in failure.source.settings[:1])
 
 
 def has_untested_advice(answer: Answer) -> bool:
