@@ -29,6 +29,7 @@ HEADLINE_CODES: Final = (
     "Strategy",
     "Terminating",
     "AwaitedPods",
+    "TooFewCompanions",
     "PortHolder",
     # Two values nearly match, or the filter names neither.
     "Comparison",

@@ -1,7 +1,7 @@
 """Detect a required pod affinity that is correct, but waits for the missing pods of another workload.
 
 For example, `web` must run next to a pod of `cache`, and the pods of `cache` are pending. The advice is to get `cache`
-running, and not to weaken the affinity of `web`.
+running, and not to weaken the affinity of `web`. The pods that an affinity matches are called *companions*.
 """
 
 from __future__ import annotations
@@ -12,22 +12,30 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
-from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.naming import titles
+from kschedctl.causes.facts import PodFacts, pods_by_owner
+from kschedctl.causes.naming import NamedNodes, domain_noun, titles
 from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity
-from kschedctl.causes.reasons import POD_CONFLICTS, only_rejected_by
+from kschedctl.causes.reasons import POD_CONFLICTS, ReasonGroup, only_rejected_by
+from kschedctl.causes.stages.pdb_fixes import active_bounds, is_singleton, scale_up_fix
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
+from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import is_scaled_to_zero, key_of
+from kschedctl.workloads.workload import is_scaled_to_zero, key_of, replica_count
 
 _WEAKER_AFFINITY: Final = frozenset({FixKind.AFFINITY_DROP, FixKind.AFFINITY_RELAX})
 
@@ -58,6 +66,8 @@ def awaited_pods(facts: PodFacts) -> Iterator[BlockCause]:
     if has_bound_match and main_code in POD_CONFLICTS and only_rejected_by(affinity, facts.reasons):
         # Each matching pod can have only one replica next to it, so this replica needs one more matching pod.
         awaited = pending_matches
+        if not awaited and (shortage := _too_few_companions(facts, affinity)):
+            yield replace(facts.symptom, names_fault=True, after_hint="").with_remarks(shortage)
     elif not has_bound_match and main_code == CauseCode.POD_AFFINITY:
         awaited = pending_matches | _matching_templates(facts)
     else:
@@ -86,6 +96,62 @@ def awaited_pods(facts: PodFacts) -> Iterator[BlockCause]:
     may_weaken = not wanting_pods or any(map(_has_pod_affinity, awaited.values()))
     rules_out = facts.symptom.rules_out if may_weaken else facts.symptom.rules_out | _WEAKER_AFFINITY
     yield replace(facts.symptom, names_fault=True, after_hint="", rules_out=rules_out).with_remarks(remark)
+
+
+def _too_few_companions(facts: PodFacts, affinity: ReasonGroup) -> Remark | None:
+    """Return a remark if each replica needs a companion of its own, and their workload has too few replicas."""
+    key = affinity.cause.key
+    conflict = facts.main.cause
+    conflict_key = HOSTNAME if conflict.code == CauseCode.HOST_PORT else conflict.key
+    (owner, pods), *others = bound_companions(facts).items()
+    companion = facts.ownership.workload(owner)
+    workload = facts.ownership.workload(facts.workload)
+    if others or key not in (HOSTNAME, conflict_key) or not isinstance(companion, Deployment | StatefulSet):
+        return None
+    domains = {facts.node_of(pod).metadata.labels.get(key) for pod in pods}
+    missing_count = ((replica_count(workload) or 0) if workload else 0) - len(domains)
+    if missing_count <= 0 or owner == facts.workload or facts.sibling_nodes.isdisjoint(facts.narrowing.nodes):
+        return None
+    noun = domain_noun(key)
+    preposition = "on" if key == HOSTNAME else "in"
+    free_nodes = NamedNodes(only_rejected_by(affinity, facts.reasons))
+    count = (replica_count(companion) or 0) + missing_count
+    return Remark(
+        "TooFewCompanions",
+        f"only its pod affinity keeps it off {free_nodes}",
+        f"Run pods of {owner.in_words} {preposition} {plural(missing_count, f'more {noun}')}",
+        settings=(Setting(object=named(owner), path="/spec/replicas"),),
+        candidates=tuple(_more_replicas(facts, companion, count)),
+        reason=f"each replica needs its own {noun} with a pod of {owner.in_words}, "
+        f"which runs {preposition} only {len(domains)}",
+    )
+
+
+def _more_replicas(facts: PodFacts, workload: Deployment | StatefulSet, count: int) -> Iterator[CandidateStep]:
+    """Yield the candidate that scales a companion up, unless its operator decides that or its pods share data."""
+    if workload.metadata.controller or (isinstance(workload, Deployment) and is_singleton(workload)):
+        return
+    step = scale_up_fix(workload, active_bounds(ApiState.of_cache(facts.session.cluster), workload), count)
+    patches = (change for change in step.changes if isinstance(change, JsonPatch))
+    edits = tuple(
+        ObjectPatch(Reference(*reference_key(patch.reference)), tuple(patch.operations)) for patch in patches
+    )
+    yield CandidateStep(FixKind.SETTING, step.text, edits, consequence=step.effect)
+
+
+def bound_companions(facts: PodFacts) -> dict[WorkloadKey, list[PodRecord]]:
+    """Return the pods on nodes that satisfy the pod's required affinity, by workload."""
+    groups = facts.bound_pods if facts.pod.pod_class.terms.required else ()
+    matches = (group for group in groups if _affinity_matches(facts, group[0].namespace, group[0].pod.labels))
+    return pods_by_owner((pod for group in matches for pod in group), facts.session.cluster)
+
+
+def has_pending_companion(facts: PodFacts) -> bool:
+    """Return whether a pending pod of another workload would satisfy the pod's required affinity."""
+    if not facts.pod.pod_class.terms.required:
+        return False
+    _, pending_matches = _matching_pods(facts)
+    return bool(pending_matches.keys() - {facts.workload})
 
 
 def _first_replica(key: WorkloadKey) -> CandidateStep:

@@ -53,16 +53,16 @@ def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel 
     pdb = pdb_state.source
     scale_fixes = []
     second_replica = None
-    if isinstance(workload, Deployment) and not _is_singleton(workload):
-        bounds = _active_bounds(api_state, workload)
+    if isinstance(workload, Deployment) and not is_singleton(workload):
+        bounds = active_bounds(api_state, workload)
         replicas = replica_count(workload) or 0
         missing_count = max(1, pdb_state.desired_healthy - pdb_state.healthy + 1)
         blocks_with_more_replicas = pdb_state.blocks_without(-missing_count)
         if not blocks_with_more_replicas:
-            scale_fixes = [_scale_up_fix(workload, bounds, replicas + missing_count)]
+            scale_fixes = [scale_up_fix(workload, bounds, replicas + missing_count)]
         min_replicas = bounds.minimum if bounds else replicas
         if min_replicas < 2:
-            second_replica = _scale_up_fix(workload, bounds, 2)
+            second_replica = scale_up_fix(workload, bounds, 2)
     relax_fixes = list(_relax_fixes(pdb_state, second_replica))
     if pdb_state.healthy >= pdb_state.expected_pods:
         # With three replicas or more, one can be spared.
@@ -156,7 +156,7 @@ def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> I
         yield _patch_step(FixKind.PDB, fix_text, pdb, [*removals, add_op(min_available, "spec", "minAvailable")], note)
 
 
-def _is_singleton(deployment: Deployment) -> bool:
+def is_singleton(deployment: Deployment) -> bool:
     """Return whether a second replica might corrupt the first one's state."""
     spec = deployment.spec
     uses_recreate = spec.strategy is not None and spec.strategy.type == "Recreate"
@@ -164,26 +164,26 @@ def _is_singleton(deployment: Deployment) -> bool:
     return has_data or (uses_recreate and replica_count(deployment) == 1)
 
 
-def _active_bounds(api_state: ApiState, deployment: Deployment) -> ReplicaBounds | None:
-    """Return the replica range of a Deployment's HPA or ScaledObject, or None if there is none or it is paused."""
-    bounds = replica_bounds_by_workload(api_state).get(workload_key(deployment))
+def active_bounds(api_state: ApiState, workload: Deployment | StatefulSet) -> ReplicaBounds | None:
+    """Return the replica range of a workload's HPA or ScaledObject, or None if there is none or it is paused."""
+    bounds = replica_bounds_by_workload(api_state).get(workload_key(workload))
     return None if bounds is None or bounds.paused else bounds
 
 
-def _scale_up_fix(deployment: Deployment, bounds: ReplicaBounds | None, count: int) -> ChangeStep:
+def scale_up_fix(workload: Deployment | StatefulSet, bounds: ReplicaBounds | None, count: int) -> ChangeStep:
     """Keep at least `count` replicas, through the autoscaler if it would undo a change to `replicas`."""
     if bounds is None:
-        text = f"Scale Deployment {deployment.full_name} to {count} replicas"
+        text = f"Scale {type(workload).__name__} {workload.full_name} to {count} replicas"
         return replace(
-            _patch_step(FixKind.SCALE_UP, text, deployment, [add_op(count, "spec", "replicas")]),
-            scaled=workload_key(deployment),
+            _patch_step(FixKind.SCALE_UP, text, workload, [add_op(count, "spec", "replicas")]),
+            scaled=workload_key(workload),
         )
     source = bounds.source
     suffix = "ReplicaCount" if isinstance(source, ScaledObject) else "Replicas"
     fields = [f"min{suffix}", *([f"max{suffix}"] if count > bounds.maximum else [])]
     text = f"Raise {' and '.join(fields)} of {type(source).__name__} {source.full_name} to {count}"
     operations = [add_op(count, "spec", field) for field in fields]
-    return replace(_patch_step(FixKind.SCALE_UP, text, source, operations), scaled=workload_key(deployment))
+    return replace(_patch_step(FixKind.SCALE_UP, text, source, operations), scaled=workload_key(workload))
 
 
 def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
