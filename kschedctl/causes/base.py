@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
@@ -74,6 +75,7 @@ class Remark(Struct, frozen=True):
         reason: The words that it offers for the headline, if it is proved to be the cause. See `headline.py`.
         is_aside: Whether the fact does not explain the headline, so that the default view leaves the fact out.
         stated_change: If the fact gives a field's old and new value, the end of its path, such as `/spec/replicas`.
+        hint_parts: The parts of `hint`, if one of them asks for a new node.
     """
 
     code: str
@@ -86,6 +88,7 @@ class Remark(Struct, frozen=True):
     is_aside: bool = False
     stated_change: str = ""
     last_resorts: tuple[LastResort, ...] = ()
+    hint_parts: tuple[HintPart, ...] = ()
 
 
 def last_remark_with_hint(remarks: Sequence[Remark]) -> Remark | None:
@@ -108,6 +111,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         after_hint: A sentence about what remains to do after the hint, such as deleting the pending pod.
         remarks: Further facts, found after the cause.
         mismatches: The comparisons that failed, the likeliest fault first.
+        revised_hint: The advice that replaces the hint, if a trial has refuted one of its parts.
         hint_names_candidates: Whether the hint asks for the same changes as the candidates, and so fails with them.
     """
 
@@ -122,6 +126,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     after_hint: str = ""
     remarks: tuple[Remark, ...] = ()
     mismatches: tuple[Mismatch, ...] = ()
+    revised_hint: str = ""
 
     @property
     def precise_code(self) -> str:
@@ -199,6 +204,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """Return the advice for when no fix is verified."""
         return ""
 
+    def hint_parts(self) -> Sequence[HintPart]:
+        """Return the ways out that `hint` stands for, if one is a new node. They are tried before `hint` is given."""
+        return ()
+
     def alternative(self) -> str:
         """Return the advice to show beside a fix that adds costly nodes, cuts a request or selects other nodes."""
         return ""
@@ -263,8 +272,15 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         if restoration := self._restoration_advice():
             return f"{restoration.instruction}. Then check the result"
         remark = last_remark_with_hint(self.remarks)
-        hint = remark.hint if remark else self.hint()
+        hint = self.revised_hint or (remark.hint if remark else self.hint())
         return f"{hint}. {self.after_hint}" if hint and self.after_hint else hint
+
+    def advice_parts(self) -> Sequence[HintPart]:
+        """Return the parts of the hint that `advice` gives."""
+        if self._restoration_advice():
+            return ()
+        remark = last_remark_with_hint(self.remarks)
+        return remark.hint_parts if remark else self.hint_parts()
 
     def advice_commands(self) -> list[str]:
         """Return the shell commands that go with `advice`."""
@@ -276,7 +292,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def advice_proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
         """Return the changes with which to test `advice`."""
         proposals = self.proposals(workload)
-        if proposals and (self._restoration_advice() or last_remark_with_hint(self.remarks)):
+        if proposals and (self.revised_hint or self._restoration_advice() or last_remark_with_hint(self.remarks)):
             return ()
         return proposals
 

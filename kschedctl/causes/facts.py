@@ -21,6 +21,7 @@ from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.bystanders import Bystanders
+from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.naming import USABLE, NamedNodes
 from kschedctl.causes.reasons import Narrowing, narrow, narrow_to_pinned_nodes, rejected_nodes
@@ -74,6 +75,8 @@ class Origin(Struct, frozen=True):
         alternative: What to do if the user cannot add the node that the requirement calls for.
         last_resorts: The kinds of fix to test before `hint` is given, if no other passes.
         defaulted_containers: The containers that set no request, and that an explicit one would make smaller.
+        hint_parts: The parts of `hint`, if one of them asks for a new node.
+        hint_comes_first: Whether `hint` is the repair, and the fixes that can be tested only work around it.
     """
 
     requirement: str = ""
@@ -99,6 +102,8 @@ class Origin(Struct, frozen=True):
     alternative: str = ""
     last_resorts: tuple[LastResort, ...] = ()
     defaulted_containers: tuple[str, ...] = ()
+    hint_parts: tuple[HintPart, ...] = ()
+    hint_comes_first: bool = False
 
     @property
     def pointer(self) -> str:

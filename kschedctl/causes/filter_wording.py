@@ -7,8 +7,10 @@ and "Add a node like n1, or move one pod off it". `wording_of` picks the templat
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.naming import NamedNodes, domain_noun, title
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
@@ -21,10 +23,20 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 
 class RejectionTemplates(NamedTuple):
-    """The templates for the `clause` that states a rejection, and for the `hint` to give if no fix passes its test."""
+    """The templates for the `clause` that states a rejection, and for the `hint` to give if no fix passes its test.
+
+    A hint that asks for a node has `parts`, which are tried first. A part without a text stands for the whole hint.
+    """
 
     clause: str
     hint: str
+    parts: tuple[HintPart, ...] = ()
+
+
+_suitable_node: Final = partial(HintPart, HintAction.ADD_SUITABLE_NODE)
+_clearing: Final = partial(HintPart, HintAction.CLEAR_OBSTACLE)
+_SUITABLE_NODE: Final = _suitable_node("")
+_COPY: Final = HintPart(HintAction.COPY_NODE, "Add a node like {example}", "{example}")
 
 
 STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
@@ -50,27 +62,42 @@ LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
 """The steps for a pod whose volume ties it to one host."""
 
 _SELECTION: Final = RejectionTemplates(
-    "no node matches {requirement}", "Check {requirement}. If the pod needs that rule, add nodes that match it"
+    "no node matches {requirement}",
+    "Check {requirement}. If the pod needs that rule, add nodes that match it",
+    (_SUITABLE_NODE,),
 )
 _ANTI_AFFINITY_STEP: Final = "Add {new_domain} for each pending pod, or run fewer of the conflicting pods"
+_ANTI_AFFINITY_PARTS: Final = (
+    HintPart(HintAction.ADD_DOMAIN, "Add {new_domain} for each pending pod"),
+    _clearing("Narrow the pod anti-affinity, or run fewer of the conflicting pods"),
+)
 _UNTOLERATED: Final = "it does not tolerate the taint {key} on {nodes}"
 WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.INSUFFICIENT_RESOURCE: RejectionTemplates(
         "there is not enough free {key} on {nodes}",
         "Add a node like {example} with at least {needs} {key} free",
+        (
+            HintPart(HintAction.COPY_NODE, "", "{example}"),
+            _clearing("Shrink or move other pods to leave {needs} {key} free on {first}", "{first}"),
+        ),
     ),
     "TooLarge": RejectionTemplates(
         "the {key} request is too large for {nodes}, even when empty",
         "Check the {request}. If the pod needs that much, add nodes with more than {needs} {key}",
+        (_SUITABLE_NODE, _clearing("Lower the {request}, if the pod can do with less")),
     ),
     "NotOffered": RejectionTemplates(
-        "there is no {key} on {nodes}", "Add nodes that offer {key} and that the pod can use"
+        "there is no {key} on {nodes}", "Add nodes that offer {key} and that the pod can use", (_SUITABLE_NODE,)
     ),
     CauseCode.TOO_MANY_PODS: RejectionTemplates(
-        "{nodes_are} at the pod limit", "Add a node like {example}, or move one pod off it"
+        "{nodes_are} at the pod limit",
+        "Add a node like {example}, or move one pod off it",
+        (_COPY, _clearing("Move one pod off {example}", "{example}")),
     ),
     CauseCode.CORDONED: RejectionTemplates(
-        "{nodes_are} cordoned", "Add a node like {example}, or uncordon it when that is safe"
+        "{nodes_are} cordoned",
+        "Add a node like {example}, or uncordon it when that is safe",
+        (_COPY, _clearing("Uncordon {example} when that is safe", "{example}")),
     ),
     "OutOfService": RejectionTemplates(
         "{nodes_are} out of service, with taint {key}",
@@ -83,6 +110,10 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.UNTOLERATED_TAINT: RejectionTemplates(
         _UNTOLERATED,
         "Add a node without taint {key}. Tolerate it only if those nodes are meant for this workload",
+        (
+            _suitable_node("Add a node without taint {key} that the pod fits on"),
+            _clearing("Tolerate taint {key}, if those nodes are meant for this workload"),
+        ),
     ),
     CauseCode.NODE_NAME: RejectionTemplates("its spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
     CauseCode.NODE_SELECTOR: _SELECTION,
@@ -91,6 +122,7 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.VOLUME_TOPOLOGY: RejectionTemplates(
         "no node can reach {requirement}",
         "Add a node that can reach the volume. To run the pod elsewhere, restore its data to a new PVC",
+        (_SUITABLE_NODE,),
     ),
     CauseCode.PROFILE_NODE_AFFINITY: RejectionTemplates(
         "the addedAffinity of its scheduler profile rules out {nodes}",
@@ -113,19 +145,22 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
         "Start a matching pod on a node that this pod can use, or correct the affinity's labelSelector",
     ),
     CauseCode.POD_ANTI_AFFINITY: RejectionTemplates(
-        "its anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP
+        "its anti-affinity to a pod {together} rules out {nodes}", _ANTI_AFFINITY_STEP, _ANTI_AFFINITY_PARTS
     ),
     CauseCode.EXISTING_POD_ANTI_AFFINITY: RejectionTemplates(
         "the anti-affinity of running pods keeps it off {nodes}",
         _ANTI_AFFINITY_STEP,
+        _ANTI_AFFINITY_PARTS,
     ),
     CauseCode.SPREAD_SKEW: RejectionTemplates(
         "one more pod would exceed the maxSkew of its spread over {unit}s",
         "Add capacity for one pod to the {unit} with the fewest replicas",
+        (_SUITABLE_NODE,),
     ),
     CauseCode.SPREAD_MIN_DOMAINS: RejectionTemplates(
         "the minDomains of its spread constraint asks for more {unit}s than exist",
         "Add {new_domain} that the pod can use",
+        (HintPart(HintAction.ADD_DOMAIN, ""),),
     ),
     CauseCode.SPREAD_LABEL: RejectionTemplates(
         "its spread constraint has topologyKey {key}, but that label is missing on {nodes}",
@@ -155,6 +190,7 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.VOLUME_ATTACH_LIMIT: RejectionTemplates(
         "its volumes would exceed the attach limit on {nodes}",
         "Add a node like {example}, or use an instance type that attaches more volumes",
+        (HintPart(HintAction.COPY_NODE, "", "{example}"), _clearing("Move a pod with volumes off {first}", "{first}")),
     ),
     "TooManyVolumes": RejectionTemplates(
         "its volumes alone exceed the attach limit of {nodes}",
@@ -172,10 +208,12 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     CauseCode.DEVICES: RejectionTemplates(
         "the devices that it claims are unavailable on {nodes}",
         "Add a node with matching devices, or correct the ResourceClaim's class and selectors",
+        (_SUITABLE_NODE, _clearing("Correct the ResourceClaim's class and selectors")),
     ),
     "DevicesInUse": RejectionTemplates(
         "the devices that it claims are in use{holder}",
         "Add a node with such devices, or release those in use{holder}",
+        (_suitable_node("Add a node with such devices"), _clearing("Release the devices in use{holder}")),
     ),
     CauseCode.RESIZE: RejectionTemplates("its new size does not fit on {nodes}", ""),
 }
@@ -246,7 +284,7 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
         "attach_limit": f"at most {largest_text}" if limits_may_differ else largest_text,
         "text": reason.text,
         "unit": domain,
-        "new_domain": "a node" if cause.key == HOSTNAME else f"a node with another {cause.key}",
+        "new_domain": new_domain_phrase(cause.key),
         "nodes": str(nodes),
         "nodes_are": nodes.are,
         "first": nodes.names[0],
@@ -255,6 +293,11 @@ def placeholders(reason: ReasonGroup, nodes: NamedNodes) -> dict[str, str]:
         "holder": f" by {title(holder)}" if cause.name else "",
         "balancer": _load_balancer_name(cause.name),
     }
+
+
+def new_domain_phrase(topology_key: str) -> str:
+    """Describe a node that shares its value of a topology key with no other."""
+    return "a node" if topology_key == HOSTNAME else f"a node with another {topology_key}"
 
 
 def request_phrase(resource: str, setters: Sequence[tuple[str, str]]) -> str:

@@ -32,6 +32,7 @@ from kschedctl.causes.filter_wording import (
     wording_of,
 )
 from kschedctl.causes.headline import choose_headline
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
 from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, rejected_nodes
@@ -274,6 +275,21 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             or self._worker_hint()
             or wording_of(self.main).hint.format_map(self._values)
         )
+
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        if self._oversized_request_hint() or self._local_volume_hint():
+            return ()
+        if self.traced_hint:
+            return (last_remark_with_hint(self.surroundings) or self.origin).hint_parts
+        if worker_hint := self._worker_hint():
+            return [HintPart(HintAction.ADD_SUITABLE_NODE, worker_hint)]
+        wording = wording_of(self.main)
+        values = self._values
+        return [
+            HintPart(part.action, (part.text or wording.hint).format_map(values), part.node.format_map(values))
+            for part in wording.parts
+        ]
 
     def _worker_hint(self) -> str:
         """Return other advice if the filter's template would open the control plane to the pod. It may be empty."""

@@ -23,6 +23,7 @@ from kschedctl.causes.bystanders import Bystanders
 from kschedctl.causes.comparisons.closest import compare_with_closest
 from kschedctl.causes.comparisons.wording import compared_values
 from kschedctl.causes.diagnosis import registry
+from kschedctl.causes.diagnosis.hint_trials import with_tried_hint
 from kschedctl.causes.facts import FailedAttempt, Origins, PodFacts
 from kschedctl.causes.headline import Offer, cause_from_offers
 from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
@@ -56,7 +57,7 @@ def diagnose(facts: PodFacts) -> BlockCause:
     comparisons = [*compared_values(facts, remarks), *capacity_advice(facts, closest.node)]
     facts = facts.with_symptom(facts.symptom.with_remarks(*comparisons, *remarks))
     cause = cause_from_offers(facts.symptom, list(_offers(facts, remarks)))
-    return replace(cause, mismatches=closest.mismatches)
+    return with_tried_hint(replace(cause, mismatches=closest.mismatches), facts)
 
 
 def _offers(facts: PodFacts, remarks: Sequence[Remark]) -> Iterator[Offer]:

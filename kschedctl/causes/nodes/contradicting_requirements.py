@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import Origin
+from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.last_resorts import NODES_OF_VOLUME
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import LastResort
@@ -102,6 +103,10 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
         if self._may_follow_volume:
             return "Copy the volume's data to storage that the selected nodes can reach"
         return super().alternative()
+
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        return super().hint_parts() if self._fails_alone and not self.misplaced else ()
 
     def hint(self) -> str:
         """Advise which requirement to change. The PV is never the one, because editing a PV does not move its disk."""

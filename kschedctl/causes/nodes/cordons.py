@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.causes.naming import NamedNodes, kubectl_command
 from kschedctl.causes.reasons import only_rejected_by
@@ -202,9 +203,11 @@ def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
     node_name = attempt.nodes[0]
     if attempt.is_drained:
         opening = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
-        return replace(
-            origin, is_drained=True, hint=f"{opening} a node like {attempt.origins.example_node(attempt.nodes)}"
-        )
+        example = attempt.origins.example_node(attempt.nodes)
+        parts = [HintPart(HintAction.COPY_NODE, f"Before draining, add a node like {example}", example)]
+        if attempt.nodes[1:]:
+            parts.append(HintPart(HintAction.OTHER, "Drain fewer nodes at once"))
+        return replace(origin, is_drained=True, hint=f"{opening} a node like {example}", hint_parts=tuple(parts))
     if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):
         hint = f"Uncordon {node_name} once work on it is finished. The volume is there, so other nodes do not help"
         return replace(origin, hint=hint, commands=(kubectl_command("uncordon", node_name),))

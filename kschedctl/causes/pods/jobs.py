@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.naming import listed, title
 from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import lower_first
@@ -248,6 +249,10 @@ class WholeJob(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         missing = self._amount_texts().missing
         return f"Add nodes with {missing} more {self.resource}. Or {lower_first(self.alternative())}"
+
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        return [HintPart(HintAction.ADD_SUITABLE_NODE, self.hint()), HintPart(HintAction.OTHER, self.alternative())]
 
     def alternative(self) -> str:
         """See `BlockCause.alternative`."""

@@ -9,7 +9,7 @@ nodes reject it. Most functions yield a `Remark` only if they apply. A remark's 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 from msgspec.structs import replace
@@ -17,6 +17,8 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.filter_wording import new_domain_phrase
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.last_resorts import NEXT_TO_ONE_POD
 from kschedctl.causes.naming import alternatives, domain_noun, listed, titles
 from kschedctl.causes.pods.pod_affinity_fixes import weaker_anti_affinity
@@ -26,7 +28,7 @@ from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
@@ -88,9 +90,13 @@ class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
             new_node += " in a zone with the fewest replicas"
         return f"Add {new_node}"
 
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        return [HintPart(HintAction.ADD_DOMAIN, self.hint())]
+
     def alternative(self) -> str:
         """See `BlockCause.alternative`."""
-        return self.hint()
+        return self.revised_hint or self.hint()
 
     def candidates(self) -> Iterator[CandidateStep]:
         """Yield the weaker rules. A test of one pod would fail them, because the other replicas keep the old rule."""
@@ -260,27 +266,35 @@ def too_few_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
     if has_volume or replicas <= node_count:
         return
     nodes_text = plural(node_count, "usable node")
+    hint = _more_nodes_hint(attempt, replicas - node_count)
     yield Remark(
         "TooFewNodes",
         "",
-        hint=_more_nodes_hint(attempt, replicas - node_count),
+        hint=hint.text,
+        hint_parts=(hint,),
         candidates=tuple(_fewer_replicas(attempt, node_count)),
         reason=f"its anti-affinity allows one pod per node, but its {replicas} replicas have only {nodes_text}",
     )
 
 
-def _more_nodes_hint(attempt: FailedAttempt, count: int) -> str:
+def _more_nodes_hint(attempt: FailedAttempt, count: int) -> HintPart:
     """Advise how replicas that repel each other get `count` more nodes. Overlapping drains need no new ones."""
     cordons = [reason for reason in attempt.reasons if reason.cause.code == CauseCode.CORDONED]
     passing_codes = (CauseCode.CORDONED, CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY)
     unusable = rejected_nodes(reason for reason in attempt.reasons if reason.cause.code not in passing_codes)
     cordoned = rejected_nodes(cordons) - unusable - attempt.origins.spared
     if not 1 < count <= len(cordoned):
-        return f"Add {plural(count, 'node')} like {attempt.origins.example_node(attempt.nodes)}"
+        example = attempt.origins.example_node(attempt.nodes)
+        return HintPart(HintAction.COPY_NODE, f"Add {plural(count, 'node')} like {example}", example)
     for name in only_rejected_by(cordons[0], attempt.reasons):
         if name in cordoned and not attempt.is_departing(name):
-            return f"Stop any drain of {name} and uncordon it. Then drain one node at a time"
-    return "Drain one node at a time, and uncordon or replace it before the next. One replica is pending meanwhile"
+            return HintPart(
+                HintAction.OTHER, f"Stop any drain of {name} and uncordon it. Then drain one node at a time"
+            )
+    return HintPart(
+        HintAction.OTHER,
+        "Drain one node at a time, and uncordon or replace it before the next. One replica is pending meanwhile",
+    )
 
 
 def _fewer_replicas(attempt: FailedAttempt, count: int) -> Iterator[CandidateStep]:
@@ -345,10 +359,13 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
         nodes = attempt.origins.named_nodes(attempt.nodes, attempt.narrowing)
         labels = pod.pod.labels
         labels_text = ", ".join(f"{key}={labels[key]}" for key in sorted(label_keys) if key in labels)
+        addition = HintPart(HintAction.ADD_DOMAIN, f"Add {new_domain_phrase(attempt.main.cause.key)}")
+        edit = HintPart(HintAction.OTHER, f"Narrow the podAntiAffinity of {names} if it is not meant for this pod")
         yield Remark(
             "RepellingWorkload",
             f"that podAntiAffinity selects this pod by its label {labels_text}" if labels_text else "",
-            f"Add a node, or narrow the podAntiAffinity of {names} if it is not meant for this pod",
+            f"{addition.text}, or {lower_first(edit.text)}",
+            hint_parts=(addition, edit),
             reason=f"the anti-affinity of {names} keeps it off {nodes}",
         )
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from kschedctl.admission.refused_fields import containers_by_path, resource_setting
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import PodFacts, pods_by_owner
+from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.naming import titles
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import ReasonGroup
@@ -88,6 +89,10 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return self.preemption.hint or self.symptom.hint()
+
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        return () if self.preemption.hint else self.symptom.hint_parts()
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""

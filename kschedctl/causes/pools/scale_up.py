@@ -19,6 +19,7 @@ from kschedctl.causes.comparisons.nodes import allocatable_amount, request_field
 from kschedctl.causes.comparisons.pools import node_pool
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.headline import Offer, cause_from_offers
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.naming import listed
 from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
@@ -123,6 +124,10 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         yield from super().candidates()
         if self.node_pool is not None:
             yield from requirement_fixes(self.node_pool, self.reason.missing_labels)
+
+    def hint_parts(self) -> Sequence[HintPart]:
+        """See `BlockCause.hint_parts`."""
+        return [HintPart(HintAction.ADD_SUITABLE_NODE, self.hint())] if is_at_limit(self.reason) else ()
 
     def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
         """Test the advice to raise a NodePool's limit by removing its limits, since it names no new value."""

@@ -21,6 +21,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import containers_by_path, resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
+from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.inherited import InheritedField, inherited_field, overhead_source, written_spec
 from kschedctl.causes.last_resorts import LARGER_NODES, REQUEST_BELOW_LIMIT, SMALLER_REQUEST
 from kschedctl.causes.naming import listed, title
@@ -30,7 +31,7 @@ from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
@@ -198,11 +199,13 @@ def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
         return  # The explanation for the Karpenter NodePool already names the DaemonSets.
     request = attempt.decision.pod.pod_class.requests.get(resource, 0)
     if text := overhead_shortage(cluster, largest.name, {resource: request}):
+        addition = HintPart(HintAction.ADD_SUITABLE_NODE, f"Add a node with more {resource} than {largest.name}")
+        cut = HintPart(HintAction.CLEAR_OBSTACLE, "Lower the request of the pod or of those DaemonSets")
         yield Remark(
             "DaemonOverhead",
             f"{text}, so another node like {largest.name} does not help",
-            f"Add a node with more {resource} than {largest.name}, "
-            "or lower the request of the pod or of those DaemonSets",
+            f"{addition.text}, or {lower_first(cut.text)}",
+            hint_parts=(addition, cut),
             last_resorts=(SMALLER_REQUEST, LARGER_NODES),
         )
 
