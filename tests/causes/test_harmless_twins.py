@@ -39,6 +39,7 @@ WITHOUT_CLAIM = {
     "largest_consumer",
     "port_daemon_set",
     "with_claim_holders",
+    "with_sibling_claim",
     "classless_volume",
     "with_cordon_purpose",
     "with_open_zones",

@@ -105,6 +105,7 @@ ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     claims.with_unreachable_volume,
     claims.with_unknown_host,
     unusable_claims.with_claim_holders,
+    unusable_claims.with_sibling_claim,
     node_selection.with_open_zones,
     cordons.with_cordon_purpose,
 ]

@@ -92,7 +92,8 @@ def _fix_order(reason: ReasonGroup, origin: Origin, surroundings: Sequence[Remar
     if is_inherited_request and not any(remark.candidates for remark in surroundings):
         # More capacity would pay for a request that the workload never asked for.
         return FixOrder.HINT_THEN_TESTED
-    return FixOrder.HINT_THEN_TESTED if _is_shared_fault(surroundings) else FixOrder.TESTED_THEN_HINT
+    is_repair = origin.hint_comes_first or _is_shared_fault(surroundings)
+    return FixOrder.HINT_THEN_TESTED if is_repair else FixOrder.TESTED_THEN_HINT
 
 
 def _is_shared_fault(surroundings: Sequence[Remark]) -> bool:

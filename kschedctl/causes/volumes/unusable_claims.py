@@ -15,6 +15,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
+from kschedctl.causes.volumes.sibling_claims import sibling_claim
 from kschedctl.causes.volumes.static_binding import (
     missing_default_texts,
     named_volume_origin,
@@ -54,6 +55,32 @@ def missing_claim_origin(cause: Cause, objects: ObjectStore) -> Iterator[Origin]
             commands=(kubectl_command("get", "pvc", namespace=cause.namespace),),
             remarks=tuple(_namesake_remarks(cause.name, objects)),
         )
+
+
+def with_sibling_claim(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Leave a missing PVC to the pod's operator, if that operator owns such a PVC for another pod."""
+    cause = attempt.main.cause
+    pod = attempt.decision.pod.pod
+    operator = pod.metadata.controller
+    # A StatefulSet may own its PVCs too, but it recreates those of a pending pod by itself.
+    if cause.code != CauseCode.PVC_UNUSABLE or operator is None or operator.kind == "StatefulSet":
+        return origin
+    is_missing = attempt.cluster.objects.find(PersistentVolumeClaim, cause.name, cause.namespace) is None
+    sibling = (
+        sibling_claim(cause.name, pod, attempt.cluster) if is_missing and pod.metadata.creation_timestamp else None
+    )
+    owners = sibling.metadata.owner_references if sibling else ()
+    if sibling is None or all((owner.kind, owner.name) != (operator.kind, operator.name) for owner in owners):
+        return origin
+    text = f"{operator.kind} {operator.name} owns the PVCs of its other pods, such as {sibling.name}"
+    return replace(
+        origin,
+        hint=f"Delete the pending pod {pod.name}, so that its operator replaces it with a new PVC. That volume "
+        "starts empty, so first check that the other replicas have the data",
+        commands=(),  # No simulation shows what an operator does, and an untested deletion gets no command.
+        remarks=(Remark("OperatorClaims", text),),
+        hint_comes_first=True,
+    )
 
 
 def _namesake_remarks(name: str, objects: ObjectStore) -> Iterator[Remark]:

@@ -23,6 +23,7 @@ from kschedctl.causes.volumes.pvc_helpers import (
     provisioning_effects,
     volume_index,
 )
+from kschedctl.causes.volumes.sibling_claims import sibling_claim
 from kschedctl.causes.volumes.static_binding_fixes import is_made_for
 from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import add_op
@@ -52,16 +53,31 @@ def missing_claim_fixes(
 def _create_empty_claim(
     context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
 ) -> Iterator[CandidateStep | CandidateSteps]:
-    """Propose creating the missing PVC with each suitable StorageClass, or with a new class if there is none."""
+    """Propose creating the missing PVC like its template or a sibling, or else with each suitable StorageClass.
+
+    A new class is proposed only if the input has none.
+    """
+    namespace = claim_use.key.namespace
+    name = claim_use.key.name
+    template = claim_from_stateful_set(context, name) if is_stateful_set_claim(context, name) else None
+    model = template or sibling_claim(name, context.record.pod, context.cluster)
+    size_note = "The volume starts empty, and its size of 1Gi is a guess."
+    storage_classes = provisioning_classes(catalog)
+    if model is not None:
+        model = replace(model, spec=replace(model.spec, data_source=None))  # It may hold another replica's data.
+        source = "its volumeClaimTemplate" if template else f"PVC {model.name}"
+        size_note = f"The volume starts empty, and has the size of {source}."
+        if own_class := catalog.classes.get(claim_class_name(model)):
+            storage_classes = [own_class]
     instruction = "Create"
-    consequence = "The volume starts empty, and its size of 1Gi is a guess."
+    consequence = size_note
     owner = context.pod.metadata.controller
     if owner and owner.kind == "Job":
         # A backup or a migration would succeed on an empty volume without doing its work.
         instruction = "Only if the Job needs no existing data, create"
         consequence += " If the PVC was deleted on purpose, delete the Job or recreate it without that volume."
-    for storage_class in provisioning_classes(catalog):
-        claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
+    for storage_class in storage_classes:
+        claim = new_claim(namespace, name, storage_class.name, model)
         yield CandidateStep(
             FixKind.CLAIM,
             f"{instruction} PVC {claim.name} with StorageClass {storage_class.name}",
@@ -69,11 +85,12 @@ def _create_empty_claim(
             consequence=consequence,
             dedup_key=f"claim {claim.name}",
         )
-    if not provisioning_classes(catalog) and "standard" not in catalog.classes:
-        create_class = create_storage_class_step("standard", catalog)
-        claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
+    if not catalog.classes:
+        class_name = (claim_class_name(model) if model else "") or "standard"
+        create_class = create_storage_class_step(class_name, catalog)
+        claim = new_claim(namespace, name, class_name, model)
         note = (
-            "The volume starts empty, and its size of 1Gi is a guess. If the PVC exists already, export the PVCs, "
+            f"{size_note} If the PVC exists already, export the PVCs, "
             "PVs and StorageClasses instead, and add them with another -c."
         )
         create_claim = CandidateStep(
