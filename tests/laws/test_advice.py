@@ -35,7 +35,8 @@ RETRY = "gate -j1 -f release.json"
 
 
 def untested_advice(screen: Screen) -> list[str]:
-    steps = [*screen.diagnostic.steps, *(cause.step for cause in screen.diagnostic.other_causes)]
+    other_steps = (cause.step for cause in screen.diagnostic.other_causes if not cause.is_tabulated)
+    steps = [*screen.diagnostic.steps, *other_steps]
     return [action.instruction for step in steps if step and not step.proof for action in step.actions]
 
 
@@ -156,6 +157,15 @@ def test_usual_advice_is_replaced_if_it_does_not_help(name, route):
     screen = screen_of(route, TRAPS[name])
     assert screen.first_step
     assert_not_refuted(screen, "simulate -c cluster.json")
+
+
+@pytest.mark.slow
+def test_daemon_set_is_not_advised_a_new_node():
+    agent = app("agent", kind="DaemonSet", **rules(apart="filler"))
+    write_objects("release.json", agent)
+    screen = show(f"simulate -f release.json -c {write_objects('cluster.json', [*app('filler', 'n1'), N1])}")
+    assert screen.blocked
+    assert_not_refuted(screen, screen.command)
 
 
 @pytest.mark.slow

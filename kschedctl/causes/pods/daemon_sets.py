@@ -46,7 +46,8 @@ class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):
         if self.main.too_large:
             return f"Check the {values['key']} request of DaemonSet {name}. If it is right, select only larger nodes"
         if self.code not in SHORTAGES:
-            return super().hint()
+            without_new_node = (part.text for part in self.hint_parts() if not part.action.adds_node)
+            return next(without_new_node, super().hint())
         if len(self.nodes.names) > 1:
             return f"Shrink or move other pods to leave {_free_capacity(self.main, self.nodes.names)}. {_PREEMPTION}"
         need = "a pod slot" if self.code == CauseCode.TOO_MANY_PODS else f"{values['missing']} {values['key']}"
