@@ -95,7 +95,7 @@ def _fix_order(reason: ReasonGroup, origin: Origin, surroundings: Sequence[Remar
         # More capacity would pay for a request that the workload never asked for.
         return FixOrder.HINT_THEN_TESTED
     recurs = _is_shared_fault(surroundings) or _is_volume_misplaced(surroundings)
-    return FixOrder.HINT_THEN_TESTED if recurs else FixOrder.TESTED_THEN_HINT
+    return FixOrder.HINT_THEN_TESTED if recurs or origin.hint_comes_first else FixOrder.TESTED_THEN_HINT
 
 
 def _is_volume_misplaced(surroundings: Sequence[Remark]) -> bool:
