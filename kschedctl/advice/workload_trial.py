@@ -9,6 +9,7 @@ dropped.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache, cached_property
 from math import ceil
@@ -30,6 +31,7 @@ from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.simulation.apply import with_live_state
+from kschedctl.simulation.losses import running_pods
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.object_changes import manifest_index
@@ -319,9 +321,19 @@ class WorkloadTrial:
             waits_for=unplaced[0].waits_for if unplaced else "",
             restarts=self._running_count if is_restarted and pod_patches(fix.steps) else 0,
         )
-        # A DaemonSet has no other node to go to, while a new node can take its victims.
-        risk = Risk.DISRUPTIVE if verification.stranded_victims and key.kind != "DaemonSet" else fix.trial_risk
+        strands_too_many = verification.stranded_victims and not _may_strand_victims(key, result)
+        risk = Risk.DISRUPTIVE if strands_too_many else fix.trial_risk
         return replace(fix, verification=verification, trial_risk=risk)
+
+
+def _may_strand_victims(key: WorkloadKey, result: SimulationResult) -> bool:
+    """A DaemonSet has no other node to go to, so it may cost a Deployment as many pods as a default rollout does."""
+    successors = (eviction.successor for eviction in result.evictions)
+    stranded = Counter(pod.workload for pod in successors if pod and not pod.placed)
+    return key.kind == "DaemonSet" and all(
+        victim.kind == "Deployment" and 4 * count <= len(running_pods(result.api_state.loaded, victim))
+        for victim, count in stranded.items()
+    )
 
 
 def _sized_for(steps: CandidateSteps, count: int) -> CandidateSteps | None:

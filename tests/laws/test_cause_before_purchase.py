@@ -73,6 +73,16 @@ def test_gate_that_forbids_preemption_still_offers_the_priority(problem):
     assert "PriorityClass" in show("gate -f release.yaml -c before.json").text
 
 
+@pytest.mark.parametrize(("replicas", "kinds"), [(1, []), (3, []), (4, ["priority"])])
+def test_daemon_set_may_strand_only_a_small_share_of_a_workload(replicas, kinds):
+    cluster = [m.node("a1"), *app("web", *["a1"] * replicas, cpu=3960 // replicas)]
+    release = write_objects("release.json", [m.workload("DaemonSet", "agent", m.pod_spec(900))])
+
+    screen = screen_of(f"explain {release}", cluster)
+
+    assert (screen.first_fix.kinds if screen.first_fix else []) == kinds
+
+
 def failing_agent(name, reason="CrashLoopBackOff"):
     spec = m.pod_spec(10, tolerations=[GPU_TAINT], nodeSelector={"kubernetes.io/hostname": "g1"})
     agent, pod = running(m.workload("DaemonSet", name, spec), "g1")
