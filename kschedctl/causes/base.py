@@ -31,6 +31,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.room import lacking_room
 from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
@@ -359,6 +360,11 @@ class BlockedWorkload(Struct, frozen=True):
     general_code: str = ""
     settings: Sequence[Setting] = ()
     chain: WaitChain | None = None
+
+    @property
+    def lacks_room(self) -> bool:
+        """Whether some node would take its pod if that node had more free capacity."""
+        return bool(lacking_room([(reason.cause, reason.nodes) for reason in self.reasons]))
 
 
 def named(obj: TopLevel | WorkloadKey) -> NamedObject:

@@ -23,10 +23,9 @@ from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, marks_foreign_node, marks_out_of_service
+from kschedctl.whatif.room import POD_CONFLICTS as POD_CONFLICTS
+from kschedctl.whatif.room import SHORTAGES as SHORTAGES
 
-SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
-POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
-"""The causes that allow only one pod per node or domain."""
 _NARROWING_ORDER: Final = (
     CauseCode.NODE_NAME,
     *SELECTING_CAUSES,

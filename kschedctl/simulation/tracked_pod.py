@@ -18,6 +18,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
@@ -120,6 +122,16 @@ class TrackedPod(Struct, eq=False):
             node = WorkloadKey("Node", "", self.pod.spec.node_name)
             return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
         return outcome_reason(self.outcome, self.pod if self.record is None else self.record.pod, self.message)
+
+    @property
+    def reason_codes(self) -> list[Cause]:
+        """`event_reasons` as data."""
+        return [reason_cause(reason) for reason in self.event_reasons]
+
+    @property
+    def lacking_resources(self) -> list[str]:
+        """The resources of which some node had too little in the last attempt."""
+        return [cause.key for cause in self.reason_codes if cause.code == CauseCode.INSUFFICIENT_RESOURCE]
 
     @property
     def waits_for(self) -> str:

@@ -27,8 +27,10 @@ from kschedctl.objects.pod_requests import EPHEMERAL_STORAGE
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.framework.status import Code, Status
 from kschedctl.scheduler.plugins.node_affinity import REASON_POD_AFFINITY_MISMATCH
+from kschedctl.scheduler.plugins.reason_causes import reason_cause
 
 _NOT_TRIGGERED_PREFIX: Final = "pod didn't trigger scale-up: "
 _DECLARE_LABELS: Final = (
@@ -134,7 +136,9 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
             return ""
         node = self.best_fit.template.node
         expected = {EPHEMERAL_STORAGE, *(taint.key for taint in node.spec.taints)}.difference(node.status.allocatable)
-        return next((resource for resource in expected if reasons == [f"Insufficient {resource}"]), "")
+        cause, *others = map(reason_cause, reasons)
+        is_undeclared = cause.code == CauseCode.INSUFFICIENT_RESOURCE and cause.key in expected
+        return cause.key if is_undeclared and not others else ""
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
@@ -145,6 +149,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         if self.skip_reason is not None and not filter_reasons:
             return self.skip_reason
         message = ", ".join(filter_reasons)
+        is_short = any(reason_cause(reason).code == CauseCode.INSUFFICIENT_RESOURCE for reason in filter_reasons)
         if message and any(pod_class in fit.schedulable_classes for fit in self.zone_fits):
             zones = join_with_or([fit.template.zone for fit in self.known_fits])
             message += f", because the autoscaler expects a new node in {zones}; use one node group per zone"
@@ -161,11 +166,11 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         elif message:
             message += ", even on a new node"
             overhead = next((fit.overheads[pod_class] for fit in self.known_fits if fit.overheads), "")
-            message += f", because {overhead}" if overhead and message.startswith("Insufficient") else ""
+            message += f", because {overhead}" if overhead and is_short else ""
             clause = overhead or "the pod would not fit on a new one"
         reason = replace(no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message), clause=clause)
         # NodeResourcesFit runs after the filters for taints and labels.
-        is_too_small = not remedy and any(reason.startswith("Insufficient") for reason in filter_reasons)
+        is_too_small = is_short and not remedy
         shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
         return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages, template_labels=labels)
 

@@ -25,7 +25,6 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.risk_causes import (
     Diagnoser,
-    confining_code,
     exposed_to_shortage,
     is_expected,
     lost_together,
@@ -89,14 +88,14 @@ class FoundRisk(Struct, frozen=True):
     @property
     def is_shortage(self) -> bool:
         """Whether its pods would fit on nodes with more free capacity."""
-        return bool(self.derived_from or (self.blocked.reasons and not confining_code(self.blocked)))
+        return bool(self.derived_from or self.blocked.lacks_room)
 
     @property
     def scarce_resource(self) -> str:
         """What the nodes lack after a disruption. Empty if the cause is a setting, even if other nodes are full."""
         if self.derived_from:
             return self.derived_from.resource
-        if self.kind is DisruptionKind.NOW or not _lacks_capacity(self.blocked):
+        if self.kind is DisruptionKind.NOW or not _blames_shortage(self.blocked):
             return ""
         paths = (setting.path for setting in self.blocked.settings)
         return "pods" if self.blocked.cause.code == CauseCode.TOO_MANY_PODS else requested_resource(paths)
@@ -332,7 +331,7 @@ class ClusterRisks:
         if impact.disruption.kind not in (DisruptionKind.NODE_LOSS, DisruptionKind.DRAIN):
             return ""
         node = self._store.find(Node, impact.disruption.target)
-        is_short = impact.shortage or (impact.obstacle and _lacks_capacity(impact.obstacle))
+        is_short = impact.shortage or (impact.obstacle and _blames_shortage(impact.obstacle))
         return (pool_or_instance_type(node) or "") if node and is_short else ""
 
     def _fails(self, risk: FoundRisk) -> bool:
@@ -355,8 +354,8 @@ class ClusterRisks:
         return is_expected(impact, self.search.running[impact.workload], self._store)
 
 
-def _lacks_capacity(blocked: BlockedWorkload) -> bool:
-    return blocked.cause.code in SHORTAGES and bool(blocked.reasons) and not confining_code(blocked)
+def _blames_shortage(blocked: BlockedWorkload) -> bool:
+    return blocked.cause.code in SHORTAGES and blocked.lacks_room
 
 
 def _with_obstacle(impact: RiskImpact[BlockedWorkload]) -> RiskImpact[BlockedWorkload]:

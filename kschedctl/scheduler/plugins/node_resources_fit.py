@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.configuration.plugin_args import ResourceSpec
 
 TOO_MANY_PODS = "Too many pods"
+INSUFFICIENT = "Insufficient "
 _UNSCHEDULABLE = np.uint8(Code.UNSCHEDULABLE)
 _UNRESOLVABLE = np.uint8(Code.UNRESOLVABLE)
 
@@ -188,7 +189,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             requested = request.used_by_others(rows)
             is_insufficient = self._is_insufficient(request, allocatable_amount, requested, rows.cluster, rows.index)
             if np.count_nonzero(is_insufficient):
-                reasons.append((is_insufficient, f"Insufficient {request.name}"))
+                reasons.append((is_insufficient, INSUFFICIENT + request.name))
                 failed_rows = failed_rows | is_insufficient
                 unresolvable_masks.append(is_insufficient & (request.amount > allocatable_amount))
         if not reasons:
@@ -307,7 +308,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
                 continue
             amounts = (request.amount, abs(free), total)
             request_text, free_text, total_text = format_in_one_unit(request.name, amounts)
-            reason = f"Insufficient {request.name}"
+            reason = INSUFFICIENT + request.name
             text = f"{reason}: requests {request_text}, {free_text} of {total_text} free"
             if free < 0:
                 text = f"{reason}: requests {request_text}, 0 of {total_text} free (overcommitted by {free_text})"

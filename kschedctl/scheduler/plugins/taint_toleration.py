@@ -25,7 +25,8 @@ from kschedctl.scheduler.framework.verdicts import PASS, Reason, Verdicts
 from kschedctl.scheduler.plugins.explanations.taints import soft_taint_score_gap, untolerated_text
 from kschedctl.scheduler.plugins.signatures import SignatureFragments, tolerations_signature
 
-REASON = "node(s) had untolerated taint(s)"
+UNTOLERATED_TAINT = "node(s) had untolerated taint"
+REASON = f"{UNTOLERATED_TAINT}(s)"
 _PREFER_NO_SCHEDULE = "PreferNoSchedule"
 
 
@@ -134,6 +135,6 @@ def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int]
 
     def reason_for_row(row: int) -> str:
         taint = next(node_taint for node_taint in rows.node(row).spec.taints if node_taint in state.untolerated)
-        return f"node(s) had untolerated taint {{{taint.key}: {taint.value}}}"
+        return f"{UNTOLERATED_TAINT} {{{taint.key}: {taint.value}}}"
 
     return reason_for_row

@@ -16,8 +16,7 @@ from msgspec.structs import replace
 
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
-from kschedctl.scheduler.plugins.node_volume_limits import REASON as MAX_VOLUME_COUNT
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
@@ -33,11 +32,14 @@ from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, 
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.room import POD_CONFLICTS, SHORTAGES, current_rejections, sole_causes
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.workload import WorkloadKey
 
 T = TypeVar("T")
 
+_FULL_NODE_CODES: Final = (*SHORTAGES, CauseCode.VOLUME_ATTACH_LIMIT)
+_POD_RULE_CODES: Final = (*POD_CONFLICTS, CauseCode.POD_AFFINITY)
 _STEP: Final = 5
 _USABLE_SHARE: Final = 0.98
 """Some capacity is always left in gaps that fit no pod."""
@@ -329,8 +331,7 @@ class GrowthSearch(Generic[T]):
     def _stop_blocked(self, trial: GrowthTrial, pools: Sequence[MeasuredPool], percent: int, previous: int) -> None:
         self._stopped_at |= dict.fromkeys(trial.affected_workloads, percent)
         samples = {pod.workload: pod for pod in trial.pending}.values()
-        trial.simulator.explain(samples)
-        short = {pod.workload for pod in samples if _lacks_capacity(pod)}
+        short = {pod.workload for pod in samples if _finds_nodes_full(pod, trial.session)}
         for pool in pools:
             if pool.name not in self._full_pools and not short.isdisjoint(pool.workloads):
                 self._full_pools[pool.name] = FullPool(previous, pool_usage(trial.session.cluster, pool.nodes))
@@ -506,10 +507,7 @@ def _steps() -> Iterator[int]:
     yield from range(300, MAX_GROWTH + 1, 20 * _STEP)
 
 
-def _lacks_capacity(pod: TrackedPod) -> bool:
+def _finds_nodes_full(pod: TrackedPod, session: Session) -> bool:
     """Return whether full nodes stop a pod, and no rule about other pods keeps it from a node that is not full."""
-    reasons = pod.event_reasons  # kube-scheduler's own, since these trials inspect no decision
-    is_short = any(
-        reason in (TOO_MANY_PODS, MAX_VOLUME_COUNT) or reason.startswith("Insufficient ") for reason in reasons
-    )
-    return is_short and not any("affinity rules" in reason or "free ports" in reason for reason in reasons)
+    rejections = current_rejections(pod.record, session, session.cluster.present.mask) if pod.record else []
+    return bool(sole_causes(rejections, _FULL_NODE_CODES)) and not sole_causes(rejections, _POD_RULE_CODES)

@@ -17,7 +17,6 @@ from kschedctl.whatif.node_planning.consolidation import (
     ConsolidationRequirements,
     ConsolidationResult,
 )
-from kschedctl.whatif.node_planning.limit_names import lacking_resources
 from kschedctl.whatif.node_planning.present_safety import (
     accepting_present_losses,
     already_failing,
@@ -61,8 +60,8 @@ def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulato
     pool_by_node = {node.name: pool_or_instance_type(node) for node in rolled_out.api_state.nodes}
     left_alone = dict(requirements.left_alone)
     for failure in tolerance.fatal_failures(rolled_out):
-        if pod := next(filter(lacking_resources, failure.pending), None):
-            resource = lacking_resources(pod)[-1]
+        if pod := next((pod for pod in failure.pending if pod.lacking_resources), None):
+            resource = pod.lacking_resources[-1]
             text = f"Its pool already lacks the {resource} for {pod.workload.full_name} after a node loss"
             peers = (name for name, pool in pool_by_node.items() if pool == pool_by_node[failure.nodes[0]])
             left_alone |= dict.fromkeys(peers, KeepReason(KeepReasonCode.FAILURE, text))

@@ -85,7 +85,7 @@ def displaced_amounts(tracked_pods: Iterable[TrackedPod], workloads: Container[W
         amounts[str(workload)] = pod_count(pods)
         is_too_large = any(reason.is_too_small for reason in pods[0].no_scale_up_reasons)
         for resource, amount in _requests(pods[0]).items():
-            is_short = is_too_large or f"Insufficient {resource}" in pods[0].event_reasons
+            is_short = is_too_large or resource in pods[0].lacking_resources
             amounts[f"{workload}: {resource}"] = amount if is_short else 0
     return amounts
 

@@ -14,7 +14,7 @@ from kschedctl.autoscaling.results import NewNode
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser, confining_code
+from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.model import Caveat
@@ -63,7 +63,7 @@ class _LossTrial(Struct, frozen=True):
 
     @property
     def lacks_capacity(self) -> bool:
-        return any(map(_lacks_capacity, self.blocked))
+        return any(entry.lacks_room for entry in self.blocked)
 
 
 class PoolLosses:
@@ -147,17 +147,13 @@ class PoolLosses:
             return _LossTrial(
                 node,
                 seed,
-                sorted(blocked.values(), key=lambda entry: not _lacks_capacity(entry)),
+                sorted(blocked.values(), key=lambda entry: not entry.lacks_room),
                 api_state.scale_up.nodes,
                 is_judged=len(blocked) == len(keys),
                 is_tight=may_differ_in_other_orders(result),
                 doubts=ranked_doubts(diagnoser.caveats),
                 pinned=frozenset(keys).difference(harmed_workloads(result, except_pinned_to=[node])),
             )
-
-
-def _lacks_capacity(entry: BlockedWorkload) -> bool:
-    return bool(entry.reasons) and not confining_code(entry)
 
 
 def _with_new_nodes(report: PoolNodeLoss, trials: Sequence[_LossTrial]) -> PoolNodeLoss:

@@ -207,11 +207,8 @@ def confining_code(entry: BlockedWorkload) -> str:
     """Return the code of what leaves a pod no node at all, however much capacity is free."""
     if entry.cause.code == BlockCode.KUBELET:
         return entry.cause.code
-    reasons = entry.reasons
-    full_nodes = {node for reason in reasons if reason.cause.code in SHORTAGES for node in reason.nodes}
-    other_reasons = [reason for reason in reasons if reason.cause.code not in SHORTAGES]
-    is_confined = full_nodes <= {node for reason in other_reasons for node in reason.nodes}
-    return main_reason(other_reasons).cause.code if other_reasons and is_confined else ""
+    other_reasons = [reason for reason in entry.reasons if reason.cause.code not in SHORTAGES]
+    return main_reason(other_reasons).cause.code if other_reasons and not entry.lacks_room else ""
 
 
 def _cause_of_scheduled(key: WorkloadKey, result: SimulationResult) -> StageCause | None:

@@ -77,7 +77,7 @@ class KarpenterRemovals:
         assumptions = [*removal.assumptions, *self._cluster_assumptions]
         if removal.blockers and self._inputs.has_partial_types and _NO_PRICES not in assumptions:
             assumptions.append(_PARTIAL_TYPES)
-        if any(blocker.subject.startswith("preferred") for blocker in removal.blockers):
+        if any(blocker.is_preference for blocker in removal.blockers):
             assumptions.append(_RESPECTS_PREFERENCES)
         return replace(removal, assumptions=assumptions)
 

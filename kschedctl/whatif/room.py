@@ -1,0 +1,50 @@
+"""Decide whether a pod lacks room: whether some node would take it if that node had more free capacity.
+
+The pod's FailedScheduling event cannot tell, because it has only the first reason of each node, whatever its pool.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Hashable, Sequence
+from typing import Final, TypeAlias
+
+import numpy as np
+
+from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.node_rows import Rows
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.plugins.reason_causes import reason_cause
+from kschedctl.simulation.session import Session
+
+SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
+"""The causes that allow only one pod per node or domain."""
+
+Rejections: TypeAlias = Sequence[tuple[Cause, Collection[Hashable]]]
+"""Each cause with all the nodes that it rules out."""
+
+
+def lacking_room(rejections: Rejections) -> list[Cause]:
+    """Return the shortages of the nodes that nothing else rules out. If there is none, more room would not help."""
+    return sole_causes(rejections, SHORTAGES)
+
+
+def sole_causes(rejections: Rejections, codes: Container[str]) -> list[Cause]:
+    """Return the causes with these codes, on the nodes that no cause with another code rules out."""
+    ruled_out = {node for cause, nodes in rejections if cause.code not in codes for node in nodes}
+    return [cause for cause, nodes in rejections if not ruled_out.issuperset(nodes)]
+
+
+def current_rejections(pod: PodRecord, session: Session, nodes: Mask) -> Rejections:
+    """Run every filter on some nodes. The result is empty if the pod does not get as far as the filters."""
+    framework = session.scheduler.framework(pod.pod.spec.scheduler_name)
+    if framework is None or (phase := framework.run_pre_filter_plugins(pod, session.cluster)).status is not None:
+        return []
+    filters = framework.run_filter_plugins(pod, phase, Rows(session.cluster), row_mask=nodes, run_all=True)
+    return [
+        (reason_cause(reason if isinstance(reason, str) else reason(rows[0])), rows)
+        for _, verdicts in filters.verdicts
+        for mask, reason in verdicts.reasons
+        if (rows := np.flatnonzero(mask & nodes).tolist())
+    ]
