@@ -604,6 +604,8 @@ MOVED: Final = {
     "whatif.disruption.survival:fatal_losses": "_compat.simulation",
     "whatif.disruption.survival:too_few": "_compat.simulation",
     "whatif.fleet.demand:most_of": "whatif.node_planning.node_fit:max_copies_per_node",
+    "whatif.node_planning.limit_names:lacking_resources": "_compat.pods",
+    "whatif.node_planning.limit_names:lacks_room": "_compat.pods",
     "whatif.fleet.failures": "whatif.risks.failure_tolerance",
     "whatif.fleet.failures:Survival": "whatif.risks.failure_tolerance:FailureTolerance",
     "whatif.fleet.models:check_models": "_compat.fleet",

@@ -20,6 +20,7 @@ from kschedctl.simulation.scheduling_cycle import decide, run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, TrackedPod
+from kschedctl.whatif.room import SHORTAGES
 from kschedctl.whatif.transaction.diagnosis import diagnosis_from_decision
 from kschedctl.whatif.transaction.results import PlacementAnswer
 from kschedctl.workloads import WorkloadKey, with_generated_claims
@@ -179,3 +180,13 @@ class Placing:
         self._names.come_back(record)
         evicted = tuple(victim.full_name for victim in victims)
         return PlacementAnswer(name, Outcome.SCHEDULED, result.node, "", evicted, *diagnoses[:1])
+
+
+def lacking_resources(pod: TrackedPod) -> list[str]:
+    """See `TrackedPod.lacking_resources`."""
+    return pod.lacking_resources
+
+
+def lacks_room(pod: TrackedPod) -> bool:
+    """Return whether some node was too full for a pending pod in its last attempt."""
+    return any(cause.code in SHORTAGES for cause in pod.reason_codes)

@@ -120,6 +120,10 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """What to do, if that is more specific than the step of the finding."""
     proposals: tuple[Proposal, ...] = ()
     """Changes to other objects that may let the request through."""
+    policy_message: str = ""
+    """The end of `message` that comes from the policy that denies the request."""
+    is_absent: bool = False
+    """Whether a missing culprit is missing regardless of the release, which neither deletes nor declares it."""
 
     @classmethod
     def of(cls, problem: FieldProblem, **fields: Any) -> RuleViolation:

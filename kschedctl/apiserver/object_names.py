@@ -42,12 +42,14 @@ class MissingName(NamedTuple):
         is_certain: Whether the input proves it.
         has_evidence: False if the input says nothing about such objects.
         is_pruned: Whether the release deletes it.
+        is_absent: Whether the cluster lacks it, and the release does not declare it.
     """
 
     text: str
     is_certain: bool = False
     has_evidence: bool = True
     is_pruned: bool = False
+    is_absent: bool = False
 
     def next_step(self, key: WorkloadKey, workload: WorkloadKey) -> str:
         """Return the advice if the release deletes it for certain. Otherwise, a custom resource may replace it."""
@@ -214,7 +216,7 @@ class Suppliers:
         is_declared = bool(keys & self._declared)
         text = "the release does not create {} in time" if is_declared else ABSENT
         if IN_EVERY_NAMESPACE.get(kind) in listed and not (manifest and names.is_redacted):
-            return MissingName(text, not self._may_be_generated(kind, name))
+            return MissingName(text, not self._may_be_generated(kind, name), is_absent=not is_declared)
         if is_declared:  # an earlier release has created it, if there was one
             return MissingName(text) if self._is_install or not keys & self._lasting else None
         if names.is_old or stored_form(reference) in names.in_use[namespace]:

@@ -9,14 +9,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection, LimitBreach, RuleViolation
-from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.findings.wording import MAX_CLAUSE, agreeing, pods_of, title_of, titles_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.wording import Wording, quotation
 from kschedctl.workloads import WorkloadKey
 
-_DENIED: Final = " denied request: "
 """In the API server's message, the policy precedes these words, and the message of its author follows them."""
 _NO_MESSAGE: Final = "failed expression: "
 """The API server's message for a validation whose author has written none starts with these words."""
@@ -150,7 +148,7 @@ def _missing_class(refusal: Refusal) -> Wording:
 
 
 def _missing_account(refusal: Refusal) -> Wording:
-    is_absent = refusal.first.is_certain and refusal.errors == ABSENT.format(refusal.culprit.in_words)
+    is_absent = refusal.first.is_certain and refusal.first.is_absent
     return Wording(uses_missing(refusal.subjects, refusal.culprit) if is_absent else refusal.errors)
 
 
@@ -216,7 +214,7 @@ def _denial(refusal: Refusal) -> str:
 
 def _authors_message(refusal: Refusal) -> str:
     """Return the message that a policy's author has written for the failed validation, or an empty string."""
-    message = refusal.first.message.partition(_DENIED)[2]
+    message = refusal.first.policy_message
     return "" if message.startswith(_NO_MESSAGE) else message
 
 

@@ -38,6 +38,7 @@ class Proposal(ReportObject, frozen=True):
     prerequisite: Annotated[str, doc("What to do first if a rule that it adds blocks the pods. May be empty.")] = ""
     is_workaround: Annotated[bool, doc("Whether `otherAdvice` and all other fixes come first.")] = False
     is_test_only: Annotated[bool, doc("Whether the changes only test `nextStep`, and never become a fix.")] = False
+    is_whole_advice: Annotated[bool, doc("Whether `nextStep` asks for no other change than these.")] = False
 
     def __hash__(self) -> int:
         return hash(self.instruction)

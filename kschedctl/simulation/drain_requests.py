@@ -39,21 +39,20 @@ class DrainRefusal(Struct, frozen=True):
     @property
     def reason(self) -> BlockReason:
         """The rule and its message."""
-        action = f"{self.response.request.subresource or 'deletion'} of {self.workload}" if self.pod else "cordon"
-        return refused_write(self.response, action, Stage.EVICT)
+        verb = (self.response.request.subresource or "deletion") if self.pod else "cordon"
+        return refused_write(self.response, verb, Stage.EVICT, self.workload)
 
 
-def refused_write(response: Refused, action: str, stage: Stage) -> BlockReason:
+def refused_write(response: Refused, action: str, stage: Stage, workload: WorkloadKey | None = None) -> BlockReason:
     """Describe a refused request, under the id of its finding."""
     violation = response.reasons[0]
     rejection = AdmissionRejection(response.reasons)
     culprit = WorkloadKey(*violation.culprit) if violation.culprit else None
-    text = f"admission refuses the {action}: {rejection}"
+    text = f"admission refuses the {action}{f' of {workload}' if workload else ''}: {rejection}"
     rule = culprit.in_words if culprit else "admission"
-    verb = action.partition(" of ")[0]
     target = (response.request.workload or response.request.key).in_words
-    message = str(rejection).rpartition("denied request: ")[2]
-    wording = Wording(f"{rule} refuses the {verb} of {target}", quotation("It says", message))
+    message = violation.policy_message or str(rejection)
+    wording = Wording(f"{rule} refuses the {action} of {target}", quotation("It says", message))
     return BlockReason(
         stage, violation.rule, culprit, text, settings=rejection.settings, next_step=REFUSED_REQUEST, wording=wording
     )

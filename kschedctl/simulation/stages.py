@@ -99,6 +99,7 @@ class BlockReason(Struct, frozen=True):
         shortages: The limits of a quota that one more pod exceeds.
         unset_in: The containers that lack the `unset_fields`, in words.
         unset_containers: The names of those containers.
+        pod_status: The `reason` and `message` in the status of a pod that its kubelet rejects.
     """
 
     stage: Stage
@@ -116,6 +117,7 @@ class BlockReason(Struct, frozen=True):
     shortages: tuple[QuotaShortage, ...] = ()
     unset_in: str = ""
     unset_containers: tuple[str, ...] = ()
+    pod_status: tuple[str, str] = ("", "")
 
     @property
     def is_waiting(self) -> bool:

@@ -118,9 +118,10 @@ class TrackedPod(Struct, eq=False):
             return None
         if self.blocked is not None:
             return self.blocked
-        if self.kubelet_rejection is not None:
+        if (rejection := self.kubelet_rejection) is not None:
             node = WorkloadKey("Node", "", self.pod.spec.node_name)
-            return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
+            status = (rejection.reason, rejection.text)
+            return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message, pod_status=status)
         return outcome_reason(self.outcome, self.pod if self.record is None else self.record.pod, self.message)
 
     @property

@@ -64,6 +64,7 @@ _SERIES_REFRESH: Final = 1_800
 """client-go counts the repetitions of an Event in memory, and writes them only this often."""
 _MISSING_CLASS: Final = re.compile(r'storageclass\.storage\.k8s\.io "[^"]*" not found')
 _NODE_COUNT: Final = re.compile(r"0/(\d{1,9}) nodes are available")
+_REFUSED_POD: Final = re.compile(r'pods "[^"]*"')
 _UNREACHABLE_WEBHOOK: Final = re.compile(r'failed calling webhook "([^"]+)"')
 _BINDING_WEBHOOK: Final = re.compile(r'running Bind plugin .*?(?:failed calling|admission) webhook "([^"]+)"')
 
@@ -227,8 +228,9 @@ class Contradictions:
             reason = model_refusal(records, self._present, controller)
             if reason is None or not refusal.message:
                 return reason is not None
-            is_foreign = "webhook" in refusal.message or "AdmissionPolicy" in refusal.message
-            return not is_foreign and ("quota" in refusal.message) == (reason.code == BlockCode.QUOTA)
+            words = _REFUSED_POD.sub("", refusal.message)  # its name may contain any word
+            is_foreign = "webhook" in words or "AdmissionPolicy" in words
+            return not is_foreign and ("quota" in words) == (reason.code == BlockCode.QUOTA)
 
         scopes = [highest_owners(records, controller)[-1]]
         if "failed calling webhook" in refusal.message:

@@ -5,7 +5,7 @@ The pod's FailedScheduling event cannot tell, because it has only the first reas
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Hashable, Sequence
+from collections.abc import Collection, Container, Hashable, Iterable, Sequence
 from typing import Final, TypeAlias
 
 import numpy as np
@@ -13,9 +13,11 @@ import numpy as np
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import TrackedPod
 
 SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
 POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
@@ -34,6 +36,21 @@ def sole_causes(rejections: Rejections, codes: Container[str]) -> list[Cause]:
     """Return the causes with these codes, on the nodes that no cause with another code rules out."""
     ruled_out = {node for cause, nodes in rejections if cause.code not in codes for node in nodes}
     return [cause for cause, nodes in rejections if not ruled_out.issuperset(nodes)]
+
+
+def shortages_by_pod(pods: Iterable[TrackedPod], session: Session) -> dict[str, list[Cause]]:
+    """Return what those pods lack that would fit with more room, by their names. Their fork must still be open."""
+    by_class: dict[int, list[Cause]] = {}
+    shortages = {}
+    for pod in pods:
+        if pod.record is None or pod.outcome is not Outcome.UNSCHEDULABLE:
+            continue
+        index = pod.record.pod_class.index
+        if index not in by_class:
+            by_class[index] = lacking_room(current_rejections(pod.record, session, session.cluster.present.mask))
+        if by_class[index]:
+            shortages[pod.name] = by_class[index]
+    return shortages
 
 
 def current_rejections(pod: PodRecord, session: Session, nodes: Mask) -> Rejections:

@@ -217,9 +217,9 @@ def _controller_shortfalls(
     elif (rejection := records.kubelet_rejection(controller)) is not None:
         # The latest replacement exists for a moment, so count what is not ready.
         if (count := desired_count(controller) - sum(map(is_ready, records.store.pods_of(controller)))) > 0:
-            yield replace(
-                _recorded(root_key(records, controller), Stage.START, BlockCode.KUBELET, rejection), count=count
-            )
+            status = (rejection.reason, rejection.message)
+            reason = BlockReason(Stage.START, BlockCode.KUBELET, None, rejection.text, pod_status=status)
+            yield Shortfall(root_key(records, controller), reason, count=count, record=rejection)
     elif count := missing_count(records, controller):
         shortfall = _missing_pods(records, session, controller, stuck_pods)
         yield from [replace(shortfall, count=count)] if shortfall else ()

@@ -101,6 +101,11 @@ def test_each_assignment_has_its_own_line():
     ] == []
 
 
+def test_one_function_writes_the_label_of_a_tested_step():
+    label = re.compile(r"""(["(])(partly |un)?tested( for | to | in all |[")])""")
+    assert [short(path) for path in SOURCES if label.search(path.read_text())] == ["kschedctl/causes/steps/kinds.py"]
+
+
 def test_public_class_names_are_unique():
     """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
     places = defaultdict(list)

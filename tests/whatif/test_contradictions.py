@@ -72,6 +72,8 @@ CASES = {
     "denied, has its pods": ([*refused(s.DENIED), s.pod("a", WEB_SET), s.pod("b", WEB_SET)],),
     "denied, being deleted": ([WEB, s.aged(refused(s.DENIED)[1], 60, deletionTimestamp=s.ago(1))],),
     "quota reproduced": ([*refused("exceeded quota"), NO_PODS],),
+    "quota of a pod named webhook": ([*refused('pods "webhook-1" is forbidden: exceeded quota'), NO_PODS],),
+    "pod named quota": ([*refused('pods "quota-1" is forbidden: no account'), NO_PODS], "create Deployment"),
     "quota not reproduced": (refused("exceeded quota"), "create Deployment"),
     "quota of a webhook": ([*refused("webhook: no quota"), NO_PODS], "create Deployment"),
     "quota of a policy": ([*refused("ValidatingAdmissionPolicy: no quota"), NO_PODS], "create Deployment"),

@@ -41,5 +41,6 @@ class ServiceAccountAdmission(AdmissionPlugin):
                 culprit=key,
                 settings=(Setting(path=f"/spec/{field}"),),
                 is_certain=missing.is_certain,
+                is_absent=missing.is_absent,
                 next_step=missing.next_step(key, request.workload),
             )

@@ -190,6 +190,7 @@ class ValidatingPolicies(PolicyEvaluator):
             read_values=tuple(_read_values(bound, refusal, views)),
             parameters=_parameter_key(bound, views.request.key.namespace),
             is_certain=refusal.is_certain,
+            policy_message=reason if refusal.is_certain else "",
             next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )
 

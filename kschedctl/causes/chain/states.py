@@ -65,7 +65,7 @@ class ScaledToZero(BlockCause, frozen=True, kw_only=True):
         if not self._is_scalable:
             return ()
         patch = ProposedPatch.of(workload, add_op(1, "spec", "replicas"))
-        return [Proposal(f"Scale {workload.in_words} up", patches=[patch], is_test_only=True)]
+        return [Proposal(f"Scale {workload.in_words} up", patches=[patch], is_test_only=True, is_whole_advice=True)]
 
     @property
     def _is_scalable(self) -> bool:

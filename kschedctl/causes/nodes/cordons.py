@@ -26,6 +26,7 @@ from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.tolerations import is_tolerated
@@ -35,6 +36,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.readiness import is_ready
 
@@ -85,6 +87,10 @@ class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
         operations = (add_op(False, "spec", "unschedulable"),)
         edits = tuple(ObjectPatch(Reference("Node", "", name), operations) for name in self.nodes)
         yield CandidateStep(FixKind.UNCORDON, self._instruction, edits, consequence=self._how_to_resume)
+
+    def proposals(self, workload: WorkloadKey) -> Sequence[Proposal]:
+        """See `BlockCause.proposals`."""
+        return [replace(proposal, is_whole_advice=True) for proposal in super().proposals(workload)]
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""

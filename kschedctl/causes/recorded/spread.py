@@ -26,7 +26,7 @@ def with_taint_policy(wording: Wording, pod: Pod, store: Store) -> Wording:
         return wording
     fact = "its spread ignores taints, so tainted or cordoned nodes probably still count as an empty domain"
     advice = (
-        f"Set nodeTaintsPolicy: Honor in {store.workload_of(pod).full_name} (untested). "
+        f"Set nodeTaintsPolicy: Honor in {store.workload_of(pod).full_name}. "
         "Its pods must then still spread, but only over the domains that they can use"
     )
     min_domains = max(constraint.min_domains or 1 for constraint in constraints)

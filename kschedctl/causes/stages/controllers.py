@@ -151,7 +151,8 @@ class OldPodTerminating(WaitsForPod, frozen=True, kw_only=True):
         # The failure may be imagined, so a command to paste would take a healthy node out of service.
         taint = add_op({"key": OUT_OF_SERVICE_TAINT, "effect": "NoExecute"}, "spec", "taints", "-")
         patches = [ProposedPatch.of(("Node", "", name), taint) for name in self.failed_nodes]
-        release = Proposal(_RELEASE_PODS, patches=patches, is_test_only=True)
+        is_advised = not (self.reason.next_step or self.awaited.advice)
+        release = Proposal(_RELEASE_PODS, patches=patches, is_test_only=True, is_whole_advice=is_advised)
         return Wording(
             f"its old pod {blocker.name} never finishes terminating, and the replacement waits for that",
             ("A pod on an unreachable node stays, since only its kubelet can confirm that it has stopped.",),

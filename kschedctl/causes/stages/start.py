@@ -25,8 +25,8 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
     field: str = "spec.nodeName"
 
     def own_words(self) -> Wording:
-        """Explain the kubelet's rejection, whose text has the form `OutOfcpu: details`."""
-        status, _, details = self.reason.text.partition(": ")
+        """Explain the kubelet's rejection by its reason, such as `OutOfcpu`."""
+        status, details = self.reason.pod_status
         if status == "NodeNotFound":
             reason = f"spec.nodeName ties it to node {self._node_name}, which does not exist"
             return Wording(reason, advice="Correct or remove spec.nodeName")

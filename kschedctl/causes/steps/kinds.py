@@ -17,6 +17,20 @@ FixScope = Literal["question", "workload", "result"]
 """What a fix was sought for. `result` restates what a command has found itself, such as the nodes of a plan."""
 
 
+def step_label(proof: Proof | None, extent: str = "") -> str:
+    """Return the label of a step. Without a proof, it has none.
+
+    Args:
+        proof: How far a simulation has verified the step.
+        extent: What that simulation has covered, if the label must say so, such as `for pool data`.
+    """
+    if proof is None:
+        return ""
+    if proof == "assumed":
+        return "partly tested"
+    return f"tested {'for one pod' if proof == 'one-pod' else extent}".rstrip()
+
+
 class Risk(IntEnum):
     """How much harm a fix can do. Disruptive fixes are shown only on request."""
 

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
-from kschedctl.apiserver.object_names import ABSENT
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if
@@ -334,17 +333,12 @@ def _proposals(objection: _Objection, subjects: Sequence[WorkloadKey]) -> Iterat
         )
     if violation.rule == SERVICE_ACCOUNT_MISSING.id and violation.is_certain and violation.culprit:
         account = WorkloadKey(*violation.culprit)
-        if not _is_in_release(account, violation):
+        if violation.is_absent:
             metadata = {"name": account.name, "namespace": account.namespace}
             manifest = {"apiVersion": "v1", "kind": account.kind, "metadata": metadata}
             yield Proposal(f"Create {account.in_words}", new_objects=[manifest], is_test_only=True)
     if not objection.part:  # Otherwise the paths are those of a pod or a PVC that the subject would create.
         yield from (edit.proposal(subjects) for edit in violation.edits)
-
-
-def _is_in_release(missing: WorkloadKey, violation: RuleViolation) -> bool:
-    """Return whether an object is missing because the release creates it too late, or deletes it."""
-    return violation.message != ABSENT.format(missing.in_words)
 
 
 def _are_immutable(objections: Sequence[_Objection]) -> bool:
@@ -387,7 +381,7 @@ def _step_at_culprit(violation: RuleViolation) -> tuple[str, list[str]] | None:
     if check in (NAMESPACE_MISSING, SERVICE_ACCOUNT_MISSING):
         if not violation.is_certain:
             return f"Check that {culprit.kind} {culprit.name} exists", [kubectl_on("get", culprit)]
-        if check is SERVICE_ACCOUNT_MISSING and _is_in_release(culprit, violation):
+        if check is SERVICE_ACCOUNT_MISSING and not violation.is_absent:
             # The release has it, and Helm would refuse one that was created by hand.
             return f"Let the release create {culprit.in_words} in an earlier hook or sync wave, and keep it", []
         if check is NAMESPACE_MISSING and violation.closest_name:

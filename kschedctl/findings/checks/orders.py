@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.findings.checks.cuts import cut_findings
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
@@ -93,7 +94,8 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         if not lacks_pods:
             next_step = "Allow for that outcome in the scenario's expectations, or change the release to rule it out"
     if repeats.fix:
-        next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} (tested in all {total} runs)"
+        label = step_label("passes", f"in all {total} runs")
+        next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} ({label})"
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
     yield ORDER_DEPENDENT.finding(message, sorted(workloads), evidence=evidence, next_step=next_step)
 

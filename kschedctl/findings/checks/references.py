@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.apiserver.object_names import ABSENT, PRUNED, MissingName, Suppliers, find_missing
+from kschedctl.apiserver.object_names import PRUNED, MissingName, Suppliers, find_missing
 from kschedctl.apiserver.pod_requests import pod_request
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.findings.checks.admission import PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING, SERVICE_ACCOUNT_MISSING
@@ -69,6 +69,7 @@ class _Missing(NamedTuple):
     weight: Weight
     text: str
     is_pruned: bool = False
+    is_absent: bool = False
 
 
 @runs_on(CreatedPods)
@@ -87,7 +88,9 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
                     missing.append(_Missing(pod.workload, reference, path, Weight.NOTE, problem.text))
             elif pod.is_needed or (problem.is_certain and not problem.is_pruned):
                 weight = blocker_if(problem.is_certain and pod.is_needed)
-                missing.append(_Missing(pod.workload, reference, path, weight, problem.text, problem.is_pruned))
+                missing.append(
+                    _Missing(pod.workload, reference, path, weight, problem.text, problem.is_pruned, problem.is_absent)
+                )
     return _findings(missing, state.inputs.release)
 
 
@@ -221,7 +224,7 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             [],
         ).append(missing_reference)
     for group in groups.values():
-        workload, reference, path, weight, text, is_pruned = group[0]
+        workload, reference, path, weight, text, is_pruned, is_absent = group[0]
         problem = MissingName(text, weight is Weight.BLOCKER, is_pruned=is_pruned)
         parts = (
             (missing_reference.workload.namespace, *missing_reference.reference.split("/", 1))
@@ -235,13 +238,13 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
         message = text.replace("{}", titles_of(keys))
         step = problem.next_step(first_key, workload)
         commands = []
-        if text == ABSENT and weight is Weight.BLOCKER:
+        if is_absent and weight is Weight.BLOCKER:
             message = uses_missing(list(dict.fromkeys(entry.workload for entry in group)), first_key)
         elif weight is Weight.UNKNOWN and not is_pruned:
             step = f"Check that {kind} {name} exists, or that something creates it before the pods"
             commands = [kubectl_on("get", first_key)]
         if not step and kind not in _CHECK_BY_KIND:
-            step = _configuration_step(first_key, workload, is_absent=text == ABSENT)
+            step = _configuration_step(first_key, workload, is_absent=is_absent)
         yield _CHECK_BY_KIND.get(kind, CONFIG_MISSING).finding(
             message,
             keys,

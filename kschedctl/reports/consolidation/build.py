@@ -123,6 +123,7 @@ def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
             nodes=nodes,
             pods=[pod for node in nodes for pod in reasons[node].pods],
             tried=reasons[nodes[0]].is_tried,
+            effect=reasons[nodes[0]].effect,
         )
         for nodes in grouped(sorted(reasons, key=natural_key), lambda node: (reasons[node].code, texts[node]))
     ]

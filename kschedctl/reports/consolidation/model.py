@@ -94,6 +94,7 @@ class StayingNodes(ReportObject, frozen=True):
     nodes: Annotated[list[str], doc("The nodes.")]
     pods: Annotated[list[str], doc("The pods responsible.")]
     tried: Annotated[bool, doc("False if `hold` is that of another node of the same pool and size.")] = True
+    effect: Annotated[str, doc("What would happen without one of them, if that is the reason.")] = ""
 
 
 class ClusterSize(ReportObject, frozen=True):

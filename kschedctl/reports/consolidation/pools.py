@@ -103,9 +103,11 @@ def _reason_text(plan: Consolidation, group: StayingNodes) -> str:
     """Word the reason of some nodes for the row of their pool."""
     blockers = (blocker for node in plan.scale_down if node.node == group.nodes[0] for blocker in node.blockers)
     for blocker in blockers:
-        if blocker.code == "minimum-size" and blocker.message == group.text:  # that has a generated name
+        if blocker.code == "minimum-size" and group.hold == "autoscaler":  # its message has a generated name
             return f"node group minimum of {blocker.limit}"
-    text = lower_first(group.text).replace("without it, ", "" if group.hold == "restart" else "with fewer, ")
+    if group.effect:
+        return group.effect if group.hold == "restart" else f"with fewer, {group.effect}"
+    text = lower_first(group.text)
     if group.hold == "data" and group.pods:  # it starts with a workload's kind
         return group.text
     if group.hold in _HOLDS_BY_UNNAMED_POD and group.pods:

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause_settings import setting_location
@@ -156,7 +157,7 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
     statement = Statement(
         text,
         list(dict.fromkeys(evidence)),
-        NextStep(step.actions, "tested") if step and cause.next_step_tested else step,
+        NextStep(step.actions, step_label("passes")) if step and cause.next_step_tested else step,
         location=finding.location if finding else _location(first),
         asks_for_edit=finding is not None and finding.asks_for_edit,
         workload=short_name(first.workload),

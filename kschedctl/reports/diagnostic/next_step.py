@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import Approach, FixKind, Trait, has_trait
+from kschedctl.causes.steps.kinds import Approach, FixKind, Trait, has_trait, step_label
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.subject import short_name
@@ -52,18 +52,19 @@ def proof_label(fix: FixReport, scope: str = "") -> str:
 
     `scope` names what it was sought for, such as `pool data`. It appears only if the fix removes that cause.
     """
-    extent = _test_extent(fix, scope)
-    return f"{extent} with --autoscale" if fix.implies_autoscale else extent
+    is_assumed = fix.may_be_refused or _assumes_repair(fix)
+    label = step_label("assumed" if is_assumed else fix.proof, _tested_part(fix, scope))
+    return f"{label} with --autoscale" if fix.implies_autoscale else label
 
 
-def _test_extent(fix: FixReport, scope: str) -> str:
-    if fix.proof == "assumed" or fix.may_be_refused or _assumes_repair(fix):
-        return "partly tested"
-    if fix.proof == "partial" and fix.removes_cause and scope:
-        return f"tested for {scope}"
-    if fix.proof == "partial" and fix.removes_cause and not fix.remaining:
-        return f"tested for {short_name(fix.helps[0])}" if len(fix.helps) == 1 else "tested for this cause"
-    return "tested for one pod" if fix.proof == "one-pod" else "tested"
+def _tested_part(fix: FixReport, scope: str) -> str:
+    if fix.proof != "partial" or not fix.removes_cause:
+        return ""
+    if scope:
+        return f"for {scope}"
+    if fix.remaining:
+        return ""  # `proof_limits` names them
+    return f"for {short_name(fix.helps[0])}" if len(fix.helps) == 1 else "for this cause"
 
 
 def proof_limits(fix: FixReport) -> Iterator[str]:

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.phrases import format_names
 from kschedctl.reports.blocked import short_title
@@ -17,6 +18,7 @@ from kschedctl.workloads.workload import WorkloadKey
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
 _MAX_COMMANDS: Final = 3
 _NODE_POOL: Final = "nodepool.karpenter.sh"
+_NODE_POOL_CODES: Final = ("disabled", "node-pool-budget")
 _REASONS: Final = {
     "not-initialized": "the node is not initialized",
     "node-annotation": "the node is annotated {field}: {value}",
@@ -83,16 +85,16 @@ def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport) -> NextSt
         return None
     if not is_setting(blocker) or (blocker.code == "system-pod" and blocker.condition):
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
-    commands = map(shlex.join, _commands(blocker, report.node))
+    commands = map(shlex.join, _commands(blocker, report))
     instruction = _filled(_STEPS[_step_key(blocker)], blocker, format_names(_owners(blocker)))
     return NextStep.untested(instruction, *commands)
 
 
-def _commands(blocker: ScaleDownReason, node: str) -> Iterator[list[str]]:
+def _commands(blocker: ScaleDownReason, report: ScaleDownReport) -> Iterator[list[str]]:
     if blocker.code == "node-annotation":
-        yield ["kubectl", "annotate", "node", node, f"{blocker.field}-"]
-    elif blocker.subject.startswith("NodePool "):
-        yield ["kubectl", "edit", _NODE_POOL, blocker.subject.removeprefix("NodePool ")]
+        yield ["kubectl", "annotate", "node", report.node, f"{blocker.field}-"]
+    elif report.autoscaler == AutoscalerName.KARPENTER and blocker.code in _NODE_POOL_CODES:
+        yield ["kubectl", "edit", _NODE_POOL, report.pool]
     elif _step_key(blocker) in _TEMPLATE_STEPS:
         for owner in map(WorkloadKey.parse, blocker.workloads[:_MAX_COMMANDS]):
             if owner.kind in ("Deployment", "StatefulSet"):

@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, step_label
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title, without_step
@@ -156,7 +156,8 @@ def _steps(report: Drain, entries: Sequence[Blocked]) -> Iterator[NextStep]:
         is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
         if not is_offered and all(pod.avoided_by_honor for pod in report.waits_for_removal):
             instruction = "Set nodeTaintsPolicy: Honor in the spread constraint before draining"
-            yield NextStep([StepAction(instruction, ["That can restart the pods."])], "tested for this cause")
+            label = step_label("partial", "for this cause")
+            yield NextStep([StepAction(instruction, ["That can restart the pods."])], label)
     if report.upgrade or not report.nodes[1:]:
         return
     if report.deadlocks and _cordoned_nodes(entries):
@@ -178,7 +179,7 @@ def _passing_step(passing: PassingDrain, nodes: Sequence[str]) -> NextStep:
         price.append(f"The pods return after you uncordon {nodes[0]}.")
     return NextStep(
         [StepAction(at_the_cost_of(passing.losses, instruction), price, [passing.command])],
-        "tested to empty the node" if passing.leaves_pods_pending else "tested",
+        step_label("partial", "to empty the node") if passing.leaves_pods_pending else step_label("passes"),
         is_disruptive=True,
         is_withheld=any(loss.destroys_data for loss in passing.losses),
     )

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.diagnostic.subject import ScreenSubject, blocked_drain_state, predicted_state
@@ -94,7 +95,7 @@ def _surge_steps(upgrade: UpgradeReport) -> Iterator[NextStep]:
         yield NextStep([StepAction(instruction, [f"--max-surge {surge} works, but {platform} has no such setting."])])
     elif _can_surge(upgrade):
         instruction = f"Upgrade {f'pool {pool.name}' if pool.name else 'the nodes'} with --max-surge {surge}"
-        yield NextStep([StepAction(instruction, ["That is the smallest surge that works."])], "tested")
+        yield NextStep([StepAction(instruction, ["That is the smallest surge that works."])], step_label("passes"))
 
 
 def _in_zones_text(nodes: Sequence[UpgradeNode]) -> str:

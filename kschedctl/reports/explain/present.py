@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.next_step import step_of_fix
@@ -132,7 +133,7 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     if running.workload.kind == "Node":
         return replace(subject, result=f"{state} as a static pod, which kube-scheduler does not place", evidence=[])
     if running.workload.kind == "DaemonSet":
-        return _with_outlook(replace(subject, evidence=[]), report, state, "its DaemonSet could recreate it there")
+        return _with_outlook(replace(subject, evidence=[]), report, state, "could recreate it there", "its DaemonSet")
     if report.ties is not None and pod.running_on in report.ties.nodes:
         outcome = "could return there"
     elif report.selected_node == pod.running_on:
@@ -145,18 +146,22 @@ def _with_running_pod(subject: ScreenSubject, report: Explanation, running: Runn
     if pod.owner is None:
         evidence.append("It has no controller, so nothing recreates it after an eviction.")
     event = "recreated" if pod.owner is None or pod.name in running.terminating else "evicted"
-    subject = _with_outlook(replace(subject, evidence=evidence), report, state, f"it {outcome} if it were {event}")
+    subject = _with_outlook(replace(subject, evidence=evidence), report, state, f"{outcome} if it were {event}")
     if (uneven := running.uneven) is not None:
         warning = f"{running_state(running)}, but {uneven.wording.reason}."
         subject = replace(subject, warnings=[*subject.warnings, warning], steps=_spreading_steps(uneven))
     return with_new_nodes_subject(subject, report.cluster)
 
 
-def _with_outlook(subject: ScreenSubject, report: Explanation, state: str, outlook: str) -> ScreenSubject:
-    """Join a pod's state and a prediction. A prediction that is in doubt moves below the headline."""
+def _with_outlook(
+    subject: ScreenSubject, report: Explanation, state: str, predicate: str, actor: str = ""
+) -> ScreenSubject:
+    """Join a pod's state and a prediction about it, or about `actor`. One in doubt moves below the headline."""
     if report.verdict == "yes" or report.cluster.changes:
-        return replace(subject, result=f"{state}, and {outlook.removeprefix('it ')}")
-    return replace(subject, result=state, evidence=[as_sentence(outlook), *subject.evidence], is_observed=True)
+        outlook = f"{actor} {predicate}" if actor else predicate
+        return replace(subject, result=f"{state}, and {outlook}")
+    outlook = as_sentence(f"{actor or 'it'} {predicate}")
+    return replace(subject, result=state, evidence=[outlook, *subject.evidence], is_observed=True)
 
 
 def _own_node_text(report: Explanation) -> str:
@@ -277,4 +282,4 @@ def _spreading_steps(uneven: UnevenPods) -> list[NextStep]:
     if step is None or uneven.restart is None:
         return edits or ([step] if step else [])
     limits = [] if uneven.restart == "passes" else ["That lowers the skew, but may not remove it."]
-    return [NextStep(step.actions, "tested", limits), *edits]
+    return [NextStep(step.actions, step_label(uneven.restart), limits), *edits]

@@ -19,6 +19,7 @@ from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import with_evidence
+from kschedctl.reports.drain.upgrade_document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.failures import with_drain_steps
@@ -271,6 +272,7 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
         ],
         next_steps=[*result.next_steps, *_failure_commands(scenario, result)],
         smallest_surge=result.smallest_surge,
+        can_set_surge=_can_set_surge(result),
         growth=_checked_growth(result),
         set_aside=SetAside(
             pending=sorted(result.grown.api_state.set_aside) if result.grown else [],
@@ -288,9 +290,14 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
 def _checked_growth(result: ExpectationResult) -> CheckedGrowth | None:
     if (extent := result.extent) is None:
         return None
-    return CheckedGrowth(
-        extent.selections, extent.share, not (result.findings or result.excused or extent.missing_room)
-    )
+    all_requests_fit = not (result.findings or result.excused or extent.missing_room)
+    return CheckedGrowth(extent.selections, extent.share, all_requests_fit, extent.name)
+
+
+def _can_set_surge(result: ExpectationResult) -> bool:
+    if result.upgrade is None or result.smallest_surge is None:
+        return False
+    return not result.smallest_surge or result.upgrade.steps[-1].pool.strategy.name not in WITHOUT_SURGE_SETTING
 
 
 def _failure_commands(scenario: Scenario, result: ExpectationResult) -> list[str]:

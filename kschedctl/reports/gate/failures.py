@@ -63,8 +63,8 @@ def workload_state(scenario: ScenarioResult, entry: Blocked) -> str:
         return blocked_state(scenario.simulation, entry)
     state = predicted_state(entry)
     if entry.during == "growth":
-        title = next(expectation.title for expectation in scenario.expectations if expectation.rule == "growth")
-        return f"with {title.removeprefix('has capacity for ')}, {state}"
+        growths = (expectation.growth.name for expectation in scenario.expectations if expectation.growth)
+        return f"with {next(growths, 'the growth')}, {state}"
     finding = next(iter(findings_about(scenario, entry)), None)
     if finding is None:
         return (

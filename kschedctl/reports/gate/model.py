@@ -62,6 +62,7 @@ class CheckedGrowth(ReportObject, frozen=True):
     selections: Annotated[list[str], doc("The selected workloads. Empty for all.")]
     share: Annotated[float, doc("The fraction of their cpu requests whose replicas grew.")]
     all_requests_fit: Annotated[bool, doc("Whether those replicas fit, and the other requests can grow as much.")]
+    name: Annotated[str, doc("The growth in words, such as `20% growth`.")] = "the growth"
 
 
 class CheckedPool(ReportObject, frozen=True):
@@ -91,6 +92,7 @@ class Expectation(ReportObject, frozen=True):
     set_aside: Annotated[SetAside, SET_ASIDE_DOC] = field(default_factory=SetAside)
     pinned_obstacles: Annotated[list[NamedObject], doc("The workloads whose pinned pods fail `survives`.")] = []
     pools: Annotated[list[CheckedPool], doc("For `max-utilization`, the measured pools, the fullest first.")] = []
+    can_set_surge: Annotated[bool, doc("Whether the platform has a setting for `smallestSurge`.")] = False
 
 
 class WorkloadRequests(ReportObject, frozen=True):

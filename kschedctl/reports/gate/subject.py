@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
@@ -138,8 +139,8 @@ def _fixes(report: Gate) -> list[FixReport]:
 def _surge_steps(scenario: ScenarioResult) -> Iterator[NextStep]:
     for expectation in scenario.expectations:
         if expectation.smallest_surge is not None:
-            is_setting = expectation.next_steps == [sentences.surge_step(expectation.smallest_surge, "")]
-            yield NextStep([StepAction(expectation.next_steps[-1])], "tested" if is_setting else "")
+            label = step_label("passes" if expectation.can_set_surge else None)
+            yield NextStep([StepAction(expectation.next_steps[-1])], label)
 
 
 def _drain_leaves_pods_pending(scenario: ScenarioResult) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, OverviewForm, ScreenSubject
@@ -252,7 +253,7 @@ def _move_step(report: NodePlan, pool: PoolReplacement) -> NextStep:
     elif report.safety.minimum:
         command = shown_plan_command(["plan"], ["--save-fix", "pool-plan.yaml"], report)
         action = StepAction(instruction, [price, "To save the plan:"], [command])
-    return NextStep([action], "tested" if report.verdict == "yes" else "")
+    return NextStep([action], step_label("passes" if report.verdict == "yes" else None))
 
 
 def _today_text(pool: PoolReplacement) -> str:

@@ -19,12 +19,12 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.pool_names import worst_first
-from kschedctl.whatif.node_planning.limit_names import lacks_room
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
 from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
+from kschedctl.whatif.room import shortages_by_pod
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
@@ -83,7 +83,7 @@ def failing_elsewhere(losses: PresentLosses, changed_nodes: Collection[str]) -> 
 
 def _short_of_room(failure: FatalFailure, api_state: ApiState) -> Iterator[WorkloadKey]:
     """Yield the workloads that a spare node would get through a failure."""
-    for pod in filter(lacks_room, failure.pending):
+    for pod in (pod for pod in failure.pending if pod.name in failure.shortages):
         if not (failure.pins(pod, api_state) or (pod.record and is_placeholder(pod.record.pod.spec))):
             yield pod.workload
 
@@ -102,7 +102,8 @@ def _short_in_other_orders(losses: PresentLosses, nodes: Collection[str]) -> Ite
                     pending = tuple(result.unscheduled)
                     if not (pending or may_differ_in_other_orders(result)):
                         break
-            yield from _short_of_room(replace(loss, pending=pending), today.api_state)
+                    shortages = shortages_by_pod(pending, result.session)
+            yield from _short_of_room(replace(loss, pending=pending, shortages=shortages), today.api_state)
 
 
 def accepting_zonal_volumes(

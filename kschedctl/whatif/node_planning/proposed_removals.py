@@ -230,7 +230,5 @@ class VerifiedRemovals:
                         return failure_reason(failure)
         if risk.needs_bad_luck:
             is_rollout = risk.event is DisruptionKind.ROLLOUT
-            return KeepReason(
-                KeepReasonCode.RESTART if is_rollout else KeepReasonCode.FAILURE, f"Without it, {risk.text}"
-            )
+            return KeepReason.of_effect(KeepReasonCode.RESTART if is_rollout else KeepReasonCode.FAILURE, risk.text)
         return SEARCH_LIMIT_REACHED

@@ -165,14 +165,14 @@ def failure_reason(failure: FatalFailure) -> KeepReason:
         return KeepReason(KeepReasonCode.FAILURE, failure.skip_reason)
     pod = next((pod for pod in failure.pending if pod.event_reasons), failure.pending[0])
     lost = " and ".join(failure.failed) if failure.zones or failure.failed[1:] else "a node"
-    text = f"Without it, losing {lost} leaves {pod.workload.full_name} pending"
+    effect = f"losing {lost} leaves {pod.workload.full_name} pending"
     limits = ", ".join(limit_names(pod))
-    return KeepReason(KeepReasonCode.FAILURE, f"{text} ({limits})" if limits else text)
+    return KeepReason.of_effect(KeepReasonCode.FAILURE, f"{effect} ({limits})" if limits else effect)
 
 
 def restart_reason(restart: BrokenRestart) -> KeepReason:
     """Say that a node stays for a restart."""
-    return KeepReason(KeepReasonCode.RESTART, f"Without it, {restart.text}")
+    return KeepReason.of_effect(KeepReasonCode.RESTART, restart.text)
 
 
 @contextmanager

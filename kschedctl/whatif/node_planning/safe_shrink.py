@@ -60,8 +60,8 @@ def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulato
     pool_by_node = {node.name: pool_or_instance_type(node) for node in rolled_out.api_state.nodes}
     left_alone = dict(requirements.left_alone)
     for failure in tolerance.fatal_failures(rolled_out):
-        if pod := next((pod for pod in failure.pending if pod.lacking_resources), None):
-            resource = pod.lacking_resources[-1]
+        if pod := next((pod for pod in failure.pending if pod.name in failure.shortages), None):
+            resource = failure.shortages[pod.name][-1].key or "pod slots"
             text = f"Its pool already lacks the {resource} for {pod.workload.full_name} after a node loss"
             peers = (name for name, pool in pool_by_node.items() if pool == pool_by_node[failure.nodes[0]])
             left_alone |= dict.fromkeys(peers, KeepReason(KeepReasonCode.FAILURE, text))

@@ -84,6 +84,7 @@ class KeepReason(Struct, frozen=True):
         inspection: What `inspect` returned for the first of them.
         own_nodes: The other nodes that this pod is meant for. Only their rejections explain why it stays.
         is_tried: False if the code is that of another node of the same pool and size.
+        effect: What would happen without the node, if that is the reason.
     """
 
     code: KeepReasonCode
@@ -92,6 +93,12 @@ class KeepReason(Struct, frozen=True):
     inspection: Any = None
     own_nodes: frozenset[str] = frozenset()
     is_tried: bool = True
+    effect: str = ""
+
+    @classmethod
+    def of_effect(cls, code: KeepReasonCode, effect: str) -> KeepReason:
+        """Say that a node stays because of what would happen without it."""
+        return cls(code, f"Without it, {effect}", effect=effect)
 
     def for_similar_node(self) -> KeepReason:
         """Return the reason of a node for which this one stands."""

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import combinations
 from math import comb, inf
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
@@ -19,6 +19,7 @@ from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
@@ -31,6 +32,7 @@ from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, describe_failure, describe_unscheduled, slack_of, tightest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
 from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.room import shortages_by_pod
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -49,6 +51,7 @@ class FatalFailure(Struct, frozen=True):
         nodes: The failed nodes.
         slack: How far the pods were from not fitting, if that was measured.
         course: What the trial shows about other orders, if the slack was measured and the failure survived.
+        shortages: What the `pending` pods lack, by name, for those that a spare node would help.
     """
 
     failed: tuple[str, ...]
@@ -58,6 +61,7 @@ class FatalFailure(Struct, frozen=True):
     nodes: tuple[str, ...] = ()
     slack: float = inf
     course: Course | None = None
+    shortages: Mapping[str, Sequence[Cause]] = field(default_factory=dict)
 
     @property
     def zones(self) -> tuple[str, ...]:
@@ -315,10 +319,12 @@ def _simulate_failure(
     unscheduled_pods: tuple[TrackedPod, ...] = ()
     slack = inf
     course = None
+    shortages = {}
     if not spare_nodes.covers_failure(nodes, fail_mode):
         loss = Disruption(kind, failed_domains, fail_mode=fail_mode)
         with loss.trial(simulator, measures_slack=measures_slack, without=spare_nodes.inert_pods) as result:
             unscheduled_pods = pending_first(result.unscheduled)
+            shortages = shortages_by_pod(unscheduled_pods, result.session)
             if measures_slack and (result.succeeds or unscheduled_pods):  # the caller may accept those pods
                 course = Course.of(result, passes=True)
         slack = slack_of(result.simulator)
@@ -329,4 +335,5 @@ def _simulate_failure(
         nodes=nodes,
         slack=slack,
         course=course,
+        shortages=shortages,
     )

@@ -111,12 +111,14 @@ class GrowthExtent(Struct, frozen=True):
         share: The fraction of the selected cpu requests whose replicas grow.
         stores: The stores that lack the volumes to grow.
         missing_room: What keeps the other selected requests from growing as much. None if the replicas do not fit.
+        name: The growth in words, such as `20% growth of web`.
     """
 
     selections: list[str]
     share: float
     stores: Sequence[WorkloadKey]
     missing_room: MissingRoom | None
+    name: str = ""
 
 
 class UnusableHeadroom(Struct, frozen=True):

@@ -52,7 +52,7 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
         limited(violations, context.max_findings, "workload"),
         tight_trials=tightest([(slack_of(trial.simulator), question)]),
         grown=trial,
-        extent=_extent(changes, context.result, trial),
+        extent=replace(_extent(changes, context.result, trial), name=growth),
     )
 
 
