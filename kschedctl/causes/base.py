@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, ClassVar, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
@@ -35,6 +34,7 @@ from kschedctl.whatif.room import lacking_room
 from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
+    from kschedctl.causes.hint_parts import HintPart
     from kschedctl.causes.reasons import ReasonGroup
     from kschedctl.causes.restoration_advice import RestorationAdvice
     from kschedctl.causes.steps.candidate import CandidateStep, LastResort

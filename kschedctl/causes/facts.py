@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from typing import Final
 
 import numpy as np
 from msgspec import Struct
@@ -46,6 +47,9 @@ from kschedctl.whatif.own_pools import OwnPools, own_pools
 from kschedctl.workloads import Ownership, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.release import ReleaseStep
+
+MISPLACED_VOLUME: Final = "MisplacedVolume"
+"""The code of the remark that blames a binding mode. Several causes then give other advice."""
 
 
 class Origin(Struct, frozen=True):

@@ -39,6 +39,8 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     unset_in: Annotated[str, doc("The containers that lack `unsetFields`, in words.")] = ""
     unset_containers: Annotated[list[str], doc("The names of those containers.")] = []
     wording: Annotated[Wording | None, doc("The reason as a diagnostic words it, if `message` does not tell.")] = None
+    pod_status_reason: Annotated[str, doc("The `status.reason` of a pod that its kubelet rejects.")] = ""
+    pod_status_message: Annotated[str, doc("Its `status.message`.")] = ""
 
     @property
     def reason(self) -> BlockReason:
@@ -56,6 +58,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
             wording=self.wording,
             unset_in=self.unset_in,
             unset_containers=tuple(self.unset_containers),
+            pod_status=(self.pod_status_reason, self.pod_status_message),
         )
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
@@ -96,6 +99,8 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         wording=block_reason.wording,
         unset_in=block_reason.unset_in,
         unset_containers=list(block_reason.unset_containers),
+        pod_status_reason=block_reason.pod_status[0],
+        pod_status_message=block_reason.pod_status[1],
     )
 
 

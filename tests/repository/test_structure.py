@@ -102,7 +102,7 @@ def test_each_assignment_has_its_own_line():
 
 
 def test_one_function_writes_the_label_of_a_tested_step():
-    label = re.compile(r"""(["(])(partly |un)?tested( for | to | in all |[")])""")
+    label = re.compile(r'"(partly )?tested[" ]|\((un)?tested( in |\)[^:])')
     assert [short(path) for path in SOURCES if label.search(path.read_text())] == ["kschedctl/causes/steps/kinds.py"]
 
 

@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kschedctl.causes.base import Remark
-from kschedctl.causes.facts import Origin
+from kschedctl.causes.facts import MISPLACED_VOLUME, Origin
 from kschedctl.causes.hint_parts import HintPart
 from kschedctl.causes.last_resorts import NODES_OF_VOLUME
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import LastResort
-from kschedctl.causes.volumes.binding_mode import MISPLACED_VOLUME
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 

@@ -13,13 +13,12 @@ from typing import Final
 from msgspec.structs import asdict, replace
 
 from kschedctl.causes.base import BlockCause, FixOrder, Remark
-from kschedctl.causes.facts import Origin, Origins
+from kschedctl.causes.facts import MISPLACED_VOLUME, Origin, Origins
 from kschedctl.causes.nodes.contradicting_requirements import ContradictingRequirements
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import SHORTAGES, Narrowing, ReasonGroup, outranks_size
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.volumes.binding_mode import MISPLACED_VOLUME
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import CauseCode

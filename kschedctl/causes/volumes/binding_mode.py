@@ -10,14 +10,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.causes.base import Remark
-from kschedctl.causes.facts import FailedAttempt
+from kschedctl.causes.facts import MISPLACED_VOLUME, FailedAttempt
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.simulation.losses import claim_holders
 
-MISPLACED_VOLUME: Final = "MisplacedVolume"
 _MAX_SECONDS_BEFORE_POD: Final = 60
 """One release creates a PVC and its pod at nearly the same time, so either the volume or the pod can be first."""
 
