@@ -58,8 +58,14 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
             wording=self.wording,
             unset_in=self.unset_in,
             unset_containers=tuple(self.unset_containers),
-            pod_status=(self.pod_status_reason, self.pod_status_message),
+            pod_status=self._pod_status,
         )
+
+    @property
+    def _pod_status(self) -> tuple[str, str]:
+        if self.code == BlockCode.KUBELET and not self.pod_status_reason:  # Older reports have both in `message`.
+            return self.message.partition(": ")[::2]
+        return self.pod_status_reason, self.pod_status_message
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
         """Return the hint of its cause, or the limits that a quota needs if they are known."""

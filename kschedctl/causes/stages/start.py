@@ -27,7 +27,6 @@ class KubeletRejects(StageCause, frozen=True, kw_only=True):
     def own_words(self) -> Wording:
         """Explain the kubelet's rejection by its reason, such as `OutOfcpu`."""
         status, details = self.reason.pod_status
-        status = status or self.reason.text  # the reports of earlier releases have only that
         if status == "NodeNotFound":
             reason = f"spec.nodeName ties it to node {self._node_name}, which does not exist"
             return Wording(reason, advice="Correct or remove spec.nodeName")
