@@ -43,9 +43,9 @@ from kschedctl.whatif.changes.recreation import check_claims_unused, delete_befo
 from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.cuts import has_roomy_pools
-from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
@@ -77,6 +77,7 @@ class SimulationSpec(Struct, frozen=True):
         resumed: The workloads whose controllers go on with what they have begun in the input.
         is_about_present: Whether the question is the cluster as it is, so that every pod in it has to start.
         set_aside: The result of `pending_beyond_help`. These pods stay out of the verdict.
+        counts_own_pending: Keep the pending pods of the `manifests` in the verdict even with `ignore_pending`.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -98,6 +99,7 @@ class SimulationSpec(Struct, frozen=True):
     resumed: tuple[WorkloadKey, ...] = ()
     is_about_present: bool = False
     set_aside: frozenset[str] = frozenset()
+    counts_own_pending: bool = False
 
     def ignores(self, pod: TrackedPod) -> bool:
         """Return whether a pod may stay pending, because it already was."""
@@ -183,7 +185,17 @@ class SimulationResult:
         if not (self.spec.ignore_pending or self.spec.set_aside):
             return self.tasks
         stuck = {rollout.workload for rollout in self.stuck_rollouts}
-        return [pod for pod in self.tasks if pod.placed or not self.spec.ignores(pod) or pod.workload in stuck]
+        return [pod for pod in self.tasks if pod.placed or not self.ignores(pod) or pod.workload in stuck]
+
+    def ignores(self, pod: TrackedPod) -> bool:
+        """Return whether a pod was already pending, and is no part of the question."""
+        if not self.spec.ignores(pod):
+            return False
+        return not (self.spec.counts_own_pending and self.api_state.ownership.belongs_to_any(pod.pod, self._own_keys))
+
+    @cached_property
+    def _own_keys(self) -> set[WorkloadKey]:
+        return {user_facing_key(obj) for obj in self.spec.manifests if isinstance(obj, (Pod, *WORKLOAD_TYPES))}
 
     @property
     def unscheduled(self) -> list[TrackedPod]:

@@ -43,7 +43,7 @@ def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:
         held_back = (other for other in _untouched(result, failing) if other.reason.code == BlockCode.EARLIER_REPLICA)
         return [*failing, *(shortfall for shortfall in held_back if shortfall.reason.blocker in unready_keys)]
     keys = {rollout.workload for rollout in result.stuck_rollouts}
-    if spec.retries_refused or not spec.ignore_pending:
+    if spec.counts_own_pending or not spec.ignore_pending:
         keys.update(workload_key(manifest) for manifest in spec.manifests)
     if not keys:
         return []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
 from itertools import groupby
 from operator import attrgetter
@@ -87,6 +87,13 @@ class Ownership:
                 break
             owner_keys.append(parent_key)
         return self._owner_chain_cache.setdefault(cache_key, tuple(owner_keys))
+
+    def belongs_to_any(self, pod: Pod, keys: Collection[WorkloadKey]) -> bool:
+        """Return whether one of some workloads owns a pod, directly or indirectly, or would adopt it."""
+        if any(owner in keys for owner in self.owner_chain(pod)):
+            return True
+        adopters = filter(None, map(self.workload, keys)) if pod.metadata.controller is None else ()
+        return any(would_adopt(workload, pod) for workload in adopters)
 
     def _parent_owner(self, owner_key: WorkloadKey, pod: Pod) -> WorkloadKey | None:
         workload = self._workloads.get(owner_key)

@@ -174,7 +174,7 @@ def _simulation_findings(
     placed_pods = [
         (task.record, [task.node])
         for task in result.tasks
-        if task.record is not None and task.node and not (task.was_pending and result.spec.ignore_pending)
+        if task.record is not None and task.node and not result.ignores(task)
         if task.workload not in known_to_fail
     ]
     yield from _pod_findings(

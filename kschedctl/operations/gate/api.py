@@ -118,10 +118,14 @@ def gate(
     if files:
         scenarios = load_scenarios(files, stdin)
     elif manifests or shared.changes:
-        scenarios = [_default_scenario(shared, ignore_pending=ignore_pending)]
+        scenarios = [default_scenario(has_changes=bool(shared.changes))]
     else:
         scenarios = [cluster_scenario()]
     scenarios = list(map(limits.added_to, scenarios))
+    # A release does not complete while one of its own pods stays pending, as after an attempt that got stuck.
+    counts_own_pending = bool(manifests) and not (files or ignore_pending)
+    # With changes, all pods must be scheduled, and that would include the refused pods of other workloads.
+    retries_refused = counts_own_pending and not shared.changes
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
     pipes = _BufferedPipes()
     unused_paths = _unused_paths(manifests, scenarios)
@@ -138,6 +142,7 @@ def gate(
                 ignore_pending=ignore_pending or scenario.ignore_pending,
             )
             question = SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective))
+            question = replace(question, counts_own_pending=counts_own_pending, retries_refused=retries_refused)
             cluster = get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario))
             if fix is not None:
                 question = replace(question, changes=[*question.changes, *fix], change_texts=None)
@@ -176,13 +181,6 @@ def _with_modes(
         context = replace(context, fail_mode=fail_mode, is_fail_mode_assumed=False)
         expectations = replace(expectations, fail_mode=fail_mode, is_fail_mode_assumed=False)
     return replace(scenario, context=context, expectations=expectations)
-
-
-def _default_scenario(shared: SimulationOptions, *, ignore_pending: bool) -> Scenario:
-    """Return the scenario without files. A release does not complete while one of its own pods stays pending."""
-    scenario = default_scenario(has_changes=bool(shared.changes))
-    expectations = replace(scenario.expectations, counts_own_pending=not (ignore_pending or shared.changes))
-    return replace(scenario, expectations=expectations)
 
 
 def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:

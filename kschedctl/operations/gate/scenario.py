@@ -96,7 +96,6 @@ def run_scenario(
     if revisions.base is not None:
         release = with_unchanged_resources(revisions.base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(revisions.base, release))
-    question = replace(question, retries_refused=scenario.expectations.counts_own_pending)
     baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers)
 
     evaluation = _evaluate(scenario, baseline, revisions, unused_paths)

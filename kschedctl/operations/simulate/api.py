@@ -56,6 +56,7 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
         detail: Include each pod's filter results and scores in the report.
         pruned: Manifests of the previous revision whose live objects the deploy tool deletes.
         retries_refused: Let controllers retry their refused pods even with `ignore_pending`.
+        counts_own_pending: Keep the pending pods of the manifests in the verdict even with `ignore_pending`.
     """
 
     timeline: bool = False
@@ -65,6 +66,7 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
     detail: bool = False
     pruned: Sequence[TopLevel] = ()
     retries_refused: bool = False
+    counts_own_pending: bool = False
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, with all filter results and scores if the report includes them."""
@@ -223,6 +225,7 @@ def simulation_spec(
         release=manifest_set,
         pruned=question.pruned,
         retries_refused=question.retries_refused,
+        counts_own_pending=question.counts_own_pending,
         replay=_replay_settings(question, stdin),
         record_events=question.timeline,
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from functools import cached_property
 
 from msgspec import Struct
@@ -24,7 +24,6 @@ from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.ownership import would_adopt
 from kschedctl.workloads.pod_template import template_path
 
 
@@ -89,17 +88,10 @@ class CheckContext:
         """Return the workload of a simulated pod, given as `namespace/name`."""
         return next((tracked_pod.workload for tracked_pod in self.result.tasks if tracked_pod.name == pod), None)
 
-    def _owns(self, pod: Pod, key: WorkloadKey) -> bool:
-        """Check whether a workload owns a pod, directly or indirectly, or would adopt it."""
-        ownership = self.result.api_state.ownership
-        if key in ownership.owner_chain(pod):
-            return True
-        workload = ownership.workload(key)
-        return workload is not None and would_adopt(workload, pod)
-
-    def belongs_to_any(self, tracked_pod: TrackedPod, workload_keys: Iterable[WorkloadKey]) -> bool:
+    def belongs_to_any(self, tracked_pod: TrackedPod, workload_keys: Collection[WorkloadKey]) -> bool:
         """Check whether a pod belongs to one of the workloads."""
-        return any(tracked_pod.workload == key or self._owns(tracked_pod.pod, key) for key in workload_keys)
+        ownership = self.result.api_state.ownership
+        return tracked_pod.workload in workload_keys or ownership.belongs_to_any(tracked_pod.pod, workload_keys)
 
     def require_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without pods, which would otherwise pass every check vacuously."""
@@ -132,7 +124,7 @@ class CheckContext:
         api_state = self.result.api_state
         nodes = (node.name for node in api_state.nodes if not is_unreachable(node))
         pods = (pod for pod in api_state.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating)
-        return [pod for pod in pods if self._owns(pod, key)]
+        return [pod for pod in pods if api_state.ownership.belongs_to_any(pod, (key,))]
 
     def domains(self, label_key: str) -> dict[str, str]:
         """Map the nodes that have a label to its value."""

@@ -56,14 +56,10 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
         for rollout in context.result.stuck_rollouts
         if selected is None or rollout.workload in selected
     }
-    counts_own_pending = context.expectations.counts_own_pending
-    own_pending = [pod for pod in context.result.tasks if counts_own_pending and pod.was_pending and pod.pending]
-    counted = set(context.result.unscheduled)
-    own_pending = [pod for pod in own_pending if pod not in counted]
-    unscheduled = by_workload([*context.result.unscheduled, *own_pending])
+    unscheduled = by_workload(context.result.unscheduled)
     amounts = {key: unscheduled_amounts(pods) for key, pods in unscheduled.items()}
     for tracked_pods, build_violation in (
-        ([*context.result.pending, *own_pending], _pending_finding),
+        (context.result.pending, _pending_finding),
         (context.result.not_created, _not_created_finding),
         (context.result.kubelet_rejected, _kubelet_rejection_finding),
     ):
@@ -111,7 +107,7 @@ def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationRe
 
 
 def _check_no_preemption(context: CheckContext) -> ExpectationResult:
-    ignored_pods = {pod.name for pod in context.result.tasks if pod.was_pending and context.result.spec.ignore_pending}
+    ignored_pods = {pod.name for pod in context.result.tasks if context.result.ignores(pod)}
     evictions = [eviction for eviction in context.result.evictions if eviction.preemptor not in ignored_pods]
     violations = [_preemption_finding(eviction, context) for eviction in evictions]
     victims = group_pairs(zip((violation.workload for violation in violations), evictions, strict=True))

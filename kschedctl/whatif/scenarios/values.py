@@ -137,7 +137,6 @@ class Expectations(Struct, frozen=True):
         max_new_nodes: The maximum number of nodes that autoscalers may add.
         by_key: The values of the expectations that have no attribute, because only their check reads them.
         is_fail_mode_assumed: Whether the scenario left `fail_mode` open.
-        counts_own_pending: Whether `schedulable` covers its pods that were pending before, despite `ignorePending`.
         growth: The growth that must fit afterward.
         except_pinned: Whether `survives` lets pods stay pending that are pinned to what is lost.
         max_utilization: The percentage of each resource that may be requested in a pool.
@@ -161,7 +160,6 @@ class Expectations(Struct, frozen=True):
     max_new_nodes: int | None = None
     by_key: Mapping[str, Any] = field(default_factory=dict)
     is_fail_mode_assumed: bool = False
-    counts_own_pending: bool = False
     growth: tuple[Grow, ...] = ()
     except_pinned: bool = False
     max_utilization: Mapping[str, float] = field(default_factory=dict)
