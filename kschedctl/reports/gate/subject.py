@@ -171,7 +171,9 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
     yield from margins
     findings = scenario.findings
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
-        yield ONLY_ALREADY_PENDING if simulation.only_already_pending else "These pods were already pending."
+        # Without a scenario file, they are the release's own pods, and leaving them out would hide its failure.
+        may_be_ignored = simulation.only_already_pending and not scenario.is_default
+        yield ONLY_ALREADY_PENDING if may_be_ignored else "These pods were already pending."
 
 
 def _autoscale_hint(scenarios: Sequence[ScenarioResult]) -> str:
