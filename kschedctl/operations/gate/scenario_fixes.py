@@ -130,7 +130,9 @@ def _release_simulations(
     short_of_pods = {pod.workload for pod in result.simulator.newly_unscheduled}
     by_pdbs = (violation for outcome in failed for violation in outcome.findings if violation.cause == "PDB")
     violations += (violation for violation in by_pdbs if violation.workload in short_of_pods)
-    counts_old_pods = not result.spec.ignore_pending and any(violation.already_pending for violation in violations)
+    # `schedulable` names its workloads, and a fix need not help the pods that others had pending.
+    limits = (outcome for outcome in failed if outcome.rule != ExpectationRule.SCHEDULABLE)
+    counts_old_pods = any(v.already_pending and v in violations for outcome in limits for v in outcome.findings)
     workloads = {violation.workload for violation in violations}
     simulation = FailedSimulation(
         main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads
