@@ -45,6 +45,7 @@ from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.cuts import has_roomy_pools
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.revisions import superseding_deployment
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 if TYPE_CHECKING:
@@ -199,8 +200,15 @@ class SimulationResult:
 
     @property
     def unscheduled(self) -> list[TrackedPod]:
-        """The pods without a node that count for the verdict."""
-        return [tracked_pod for tracked_pod in self.pods_in_verdict if tracked_pod.node is None]
+        """The pods without a node that count for the verdict.
+
+        A workload's first pod stands for it, so the pods that a rollout is going to delete come last.
+        """
+        pods = [tracked_pod for tracked_pod in self.pods_in_verdict if tracked_pod.node is None]
+        return sorted(pods, key=self._is_superseded) if self.rollouts else pods
+
+    def _is_superseded(self, pod: TrackedPod) -> bool:
+        return pod.was_pending and superseding_deployment(pod.pod, self.api_state.ownership.workload) is not None
 
     @property
     def pending(self) -> list[TrackedPod]:
