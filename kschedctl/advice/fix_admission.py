@@ -138,16 +138,20 @@ class FixAdmission:
         if self._state:
             deleted_keys.update(key_of(obj) for obj in self._state.recreated)
 
+        live_pods = {key_of(pod): pod for pod in scratch_state.loaded.all(Pod)}
+
         def submit_manifest(release: ManifestSet, obj: TopLevel) -> Sequence[RuleViolation]:
             """Submit an object as an update, or as a creation if no live object stays. Return its violations."""
-            if type(obj) is Pod:
-                return ()  # Pods go through admission when the fix is simulated.
             document = release.documents_by_id().get(id(obj))
             if document is None:
                 return ()
             live_object = None
             if key_of(obj) not in deleted_keys:
                 live_object = self._inputs.cluster.store.all(type(obj)).get(object_key(obj))
+                if type(obj) is Pod:  # That store has no pods.
+                    live_object = live_pods.get(key_of(obj))
+            if type(obj) is Pod and live_object is None:
+                return ()  # New pods go through admission when the fix is simulated.
             may_recreate = live_object is not None and Release(release.objects, self._objects).may_recreate(obj)
             request = write_request(scratch_state, obj, live_object, document=document, may_recreate=may_recreate)
             return scratch_state.submit(request).request.violations

@@ -30,15 +30,16 @@ from kschedctl.causes.steps.edits import (
 )
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.objects.apps import CronJob, DaemonSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Job, StatefulSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, join_sentences, plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
-from kschedctl.whatif.changes.immutable_patches import is_recreated_by
+from kschedctl.whatif.changes.immutable_patches import is_recreated_by, with_recreation
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import uses_on_delete_strategy
@@ -191,7 +192,9 @@ def merged_changes(changes: Sequence[Change]) -> list[Change]:
     operations_so_far: dict[str, tuple[Operation, ...]] = {}
     deletions = []
     for change in changes:
-        if _is_pod_deletion(change):
+        if isinstance(change, Delete) and change in merged:
+            continue
+        if is_pod_deletion(change):
             deletions.append(change)
         elif not isinstance(change, JsonPatch):
             merged.append(change)
@@ -207,7 +210,8 @@ def merged_changes(changes: Sequence[Change]) -> list[Change]:
     return [*merged, *dict.fromkeys(deletions)]
 
 
-def _is_pod_deletion(change: Change) -> bool:
+def is_pod_deletion(change: Change) -> bool:
+    """Return whether a change deletes a pod."""
     return isinstance(change, Delete) and reference_key(change.reference).kind == "Pod"
 
 
@@ -220,11 +224,20 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
     """Return the patch of an object, followed by the changes that make the patch reach its pending pods.
 
     A Deployment replaces its pods by itself. But the pending pods of a StatefulSet must be deleted, and the existing
-    Jobs of a CronJob need the same patch.
+    Jobs of a CronJob need the same patch. If a release that got stuck has left an object that its edited manifest
+    cannot update, that object is deleted first.
     """
     obj = definitions.live_object(target)
     is_live = definitions.file_of(target) is None
-    changes: list[Change] = [JsonPatch(target.path, tuple(operations))]
+    patch = JsonPatch(target.path, tuple(operations))
+    if (
+        not is_live
+        and with_recreation(patch).recreate
+        and _is_unused(obj, definitions)
+        and definitions.refuses([patch])
+    ):
+        return [Delete(target.path), patch]
+    changes: list[Change] = [patch]
     if isinstance(obj, Pod) and is_live and (owner := obj.metadata.controller):
         # The input lacks the owner's template, so each identical pending pod of that owner is patched instead.
         siblings = definitions.pending_pods(Reference(owner.kind, obj.namespace, owner.name))
@@ -239,6 +252,20 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
     elif target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj)):
         changes += pod_deletions(definitions.pending_pods(target))
     return changes
+
+
+def _is_unused(obj: TopLevel | None, definitions: Definitions) -> bool:
+    """Return whether a live object has neither data nor work that its deletion would lose."""
+    match obj:
+        case PersistentVolumeClaim():
+            return not obj.spec.volume_name
+        case Pod():
+            return not obj.spec.node_name
+        case Job() if obj.status.succeeded:
+            return False
+        case Job() | StatefulSet():
+            return not any(pod.spec.node_name for pod in definitions.cluster.pods_of(obj))
+    return False
 
 
 def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitions: Definitions) -> Iterator[Change]:
@@ -315,7 +342,9 @@ def _consequences(fix: CandidateFix, target: PatchTarget, changes: Sequence[Chan
 
 def deletion_clause(changes: Sequence[Change]) -> str:
     """Return the reminder to delete pending pods if the changes have a patch and pod deletions, or else ""."""
-    count = sum(map(_is_pod_deletion, changes)) if any(isinstance(change, JsonPatch) for change in changes) else 0
+    patched = {change.reference for change in changes if isinstance(change, JsonPatch)}
+    deleted = [change.reference for change in changes if isinstance(change, Delete) and is_pod_deletion(change)]
+    count = len(set(deleted) - patched) if patched else 0  # A bare pod is deleted before its manifest is applied.
     pods = "pending pod" if count == 1 else plural(count, "pending pod")
     return f"Then delete its {pods}, which would keep the old spec." if count else ""
 

@@ -32,7 +32,7 @@ _ASSUMPTIONS: Final = {
 
 def step_of_fix(fix: FixReport, scope: str = "") -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested. See `proof_label` for `scope`."""
-    actions = [_action(step) for step in fix.steps]
+    actions = [_action(step, fix) for step in fix.steps]
     limits = list(proof_limits(fix))
     if fix.kinds == [FixKind.UNCORDON]:
         # An alternative is shown without its price, but no test shows whether maintenance is over.
@@ -91,13 +91,13 @@ def _assumes_repair(fix: FixReport) -> bool:
     return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
-def _action(step: RemedyChange) -> StepAction:
+def _action(step: RemedyChange, fix: FixReport) -> StepAction:
     commands = step.further_commands if step.edits else step.commands
     shown_edits = list(map(_shown_edit, _joined_edits(step.edits)))
     # One Helm value may set several fields.
     distinct_edits = [edit for index, edit in enumerate(shown_edits) if edit not in shown_edits[:index]]
     has_values = any(edit.value for edit in step.edits)
-    return StepAction(step.text, list(_price(step)), commands, distinct_edits if has_values else shown_edits)
+    return StepAction(step.text, list(_price(step, fix)), commands, distinct_edits if has_values else shown_edits)
 
 
 def _order_of_work(commands: Sequence[str]) -> str:
@@ -109,10 +109,13 @@ def _order_of_work(commands: Sequence[str]) -> str:
     return "Run kubectl create, then apply the edited manifest, and then run the rest."
 
 
-def _price(step: RemedyChange) -> Iterator[str]:
+def _price(step: RemedyChange, fix: FixReport) -> Iterator[str]:
     if step.consequence:
         yield as_sentence(step.consequence)
-    if step.further_commands:
+    deleted = [change.object for change in fix.changes if "delete" in change.entry]
+    if replaced := next((edit.object for edit in step.edits if edit.object in deleted), None):
+        yield f"Delete the live {replaced.kind} before you apply the edited manifest, which cannot update it."
+    elif step.further_commands:
         yield _order_of_work([with_context(command, None) for command in step.further_commands])
     yield from _helm_sentences([edit for edit in step.edits if edit.template])
     if any(line.endswith(": ...") for edit in step.edits if edit.added for line in edit.removed):
