@@ -20,6 +20,7 @@ from kschedctl.advice.definitions import change_target
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import is_pod_deletion
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.managed_labels import is_managed_label
 from kschedctl.causes.steps.description import StepDescription
@@ -237,6 +238,8 @@ def _abandoned_volumes(
     state = trial.api_state
     added_kinds = _added_kinds(changes)
     targets = set(map(_target, changes))
+    if all(map(is_pod_deletion, changes)):
+        return  # The replacement has the volumes that the user's own template names.
     new_claims = [claim for task in new_pods for claim in _existing_pvcs(task.pod, state)]
     volumes_in_use = {claim.spec.volume_name for claim in new_claims}
     # Each replica of a StatefulSet has its own PVCs, and a replica that is still pending has lost none.

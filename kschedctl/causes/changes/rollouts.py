@@ -24,7 +24,7 @@ from kschedctl.causes.reasons import rejected_nodes
 from kschedctl.causes.stages.quota_demand import surge_limits
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind, Risk
 from kschedctl.causes.symptoms.symptom import filter_rejection
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.json_patch import add_op
@@ -67,6 +67,8 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
     field: str = f"metadata.labels.{REVISION_LABEL}"
     names_fault: bool = True
     fix_order: FixOrder = FixOrder.CANDIDATES_THEN_HINT
+    # Any edit of the template comes with the deletion of the pod, and so would seem to help.
+    rules_out: frozenset[str] = frozenset({*MISTAKE_KINDS, FixKind.UNDO})
     pod: NamedObject
     stateful_set: str
     node: str
