@@ -35,7 +35,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> PodSpec:
     """Fill in missing container requests and limits. The first LimitRange to set a resource wins."""
     for limit_item in _items_of_type("Container", limit_ranges):
-        spec = spec.map_containers(partial(_with_default_resources, *_item_defaults(limit_item)))
+        spec = spec.map_containers(partial(_with_default_resources, *item_defaults(limit_item)))
     return spec
 
 
@@ -43,7 +43,7 @@ def _items_of_type(item_type: str, limit_ranges: Sequence[LimitRange]) -> Iterat
     return (item for limit_range in limit_ranges for item in limit_range.spec.limits if item.type == item_type)
 
 
-def _item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
+def item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
     """Return an item's default limits and requests, falling back on its `max` and `min`."""
     limits = with_defaults(limit_item.default, limit_item.max)
     requests = with_defaults(with_defaults(limit_item.default_request, limits), limit_item.min)
@@ -121,7 +121,7 @@ def limit_range_problems(
             settings += (Setting(path=field.path.replace("/limits/", "/requests/")),)
             item = limit_range.spec.limits[rule[2]]
             resource = rule[-1]
-            default = _item_defaults(item)[0].get(resource)
+            default = item_defaults(item)[0].get(resource)
             if default and written and len(limit_ranges) == 1 and _lacks_limit(written, subject, resource):
                 source = f"{'default' if resource in item.default else 'max'}.{resource}"
                 origin += f" with the default limit of {default} from {source}"
@@ -163,7 +163,7 @@ def default_limit_problem(
         for item in limit_range.spec.limits
         if item.type == "Container"
     ]
-    for limit_range, item in (pair for pair in items if resource in _item_defaults(pair[1])[0]):
+    for limit_range, item in (pair for pair in items if resource in item_defaults(pair[1])[0]):
         field = "default" if resource in item.default else "max"
         setting = f"{field}.{resource} of LimitRange {limit_range.full_name}"
         hint = f"Set resources.limits.{resource} on container {container} to at least {request}, or raise {setting}"
@@ -179,7 +179,7 @@ def default_limit_problem(
         rule = _setting(limit_range, "spec", "limits", limit_range.spec.limits.index(item), field, resource)
         settings = Setting(path=pointer(*field_tokens(problem.path), resource)), rule
         source = f"{field}.{resource}"
-        limit = str(_item_defaults(item)[0][resource])
+        limit = str(item_defaults(item)[0][resource])
         breach = LimitBreach(f"container {container}", source, limit_range.full_name, resource, limit, source)
         return replace(
             problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings, breach=breach

@@ -11,7 +11,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
@@ -45,6 +44,7 @@ from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.cuts import has_roomy_pools
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.same_settings import has_same_settings
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
@@ -397,7 +397,7 @@ def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:
         WorkloadKey(kind_name, *key)
         for (kind, key), old_object in api_state.watch.objects.items()
         if (kind_name := kind.__name__) in _ADMISSION_KINDS
-        and _settings(old_object) != _settings(api_state.find(kind, key[1], key[0]))
+        and not has_same_settings(old_object, api_state.find(kind, key[1], key[0]))
     }
     if not changed_keys:
         return
@@ -420,14 +420,6 @@ def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:
     for key in keys:
         if key not in api_state.scaled_workloads and (workload := api_state.ownership.workload(key)) is not None:
             resume_controller(api_state, workload)
-
-
-def _settings(obj: TopLevel | None) -> object:
-    """Return an object without what the API server adds, so that applying it unchanged is no change."""
-    fields = ("api_version", "kind", "metadata", "status")
-    if isinstance(obj, Namespace):
-        return obj.metadata.labels | {"kubernetes.io/metadata.name": obj.name}
-    return obj and [getattr(obj, name) for name in obj.__struct_fields__ if name not in fields]
 
 
 def settled_session(simulation_result: SimulationResult) -> Session:

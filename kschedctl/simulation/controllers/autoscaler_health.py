@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_namespace, default_node
+from kschedctl.admission.defaults import default_node
 from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
 from kschedctl.autoscaling.results import AutoscalerName, AutoscalerOutage
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap, NodeGroupStatus
-from kschedctl.objects.core import Namespace, PodDisruptionBudget
+from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.karpenter import CONTROLLER_IMAGE, Ec2NodeClass, NodePool
@@ -31,6 +31,7 @@ from kschedctl.simulation.records import Record, Records, loaded_records, pvc_na
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.same_settings import has_same_settings
 
 if TYPE_CHECKING:
     from kschedctl.simulation.futile_launches import FutileLaunch
@@ -334,16 +335,14 @@ def _is_changed(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> bo
 
 
 def _differs(original: TopLevel, current: TopLevel | None) -> bool:
-    """The scheduler's cache adds the API server's defaults, which are no change."""
-    if isinstance(original, Namespace) and isinstance(current, Namespace):
-        return default_namespace(original) != default_namespace(current)
+    """A node's status counts too. The scheduler's cache adds the API server's defaults, which are no change."""
     if isinstance(original, Node) and isinstance(current, Node):
         return default_node(original) != default_node(current)
-    return original != current
+    return not has_same_settings(original, current)
 
 
 def _is_redeployed(api_state: ApiState, autoscaler: AutoscalerName) -> bool:
     return any(
-        (current := api_state.find(Deployment, loaded.name, loaded.namespace)) is None or current.spec != loaded.spec
+        not has_same_settings(loaded, api_state.find(Deployment, loaded.name, loaded.namespace))
         for loaded in _autoscaler_deployments(api_state.original, autoscaler)
     )

@@ -9,17 +9,16 @@ from functools import cached_property
 from typing import cast
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import Job
-from kschedctl.objects.core import Namespace, Service
+from kschedctl.objects.core import Service
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
@@ -32,9 +31,8 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
 from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.same_settings import has_same_settings
 from kschedctl.workloads.workload import pod_template, user_facing_key
-
-_NOT_SETTINGS = ("api_version", "kind", "metadata", "status")
 
 
 class Demand(Struct, frozen=True):
@@ -139,9 +137,10 @@ class Impact:
     def other_objects(self) -> list[WorkloadKey]:
         """The changed manifests, other than workloads, that scheduling or eviction reads."""
         objects = (obj for obj in self._applied_objects if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES)))
-        before = self.before.api_state
-        after = self.after.api_state
-        return sorted({workload_key(obj) for obj in objects if _settings(before, obj) != _settings(after, obj)})
+        changed = (
+            obj for obj in objects if not has_same_settings(_stored(self.before, obj), _stored(self.after, obj))
+        )
+        return sorted(set(map(workload_key, changed)))
 
     @property
     def _applied_objects(self) -> Sequence[TopLevel]:
@@ -251,14 +250,9 @@ def _constraints(obj: Pod | Workload) -> object:
     )
 
 
-def _settings(api_state: ApiState, obj: TopLevel) -> object:
-    """Return what a manifest sets in the stored object. Labels count only where scheduling selects by them."""
+def _stored(result: SimulationResult, obj: TopLevel) -> TopLevel | None:
     namespace, name = object_key(obj)
-    stored_object = api_state.find(type(obj), name, namespace)
-    if stored_object is None:
-        return None
-    settings = {key: value for key, value in asdict(stored_object).items() if key not in _NOT_SETTINGS}
-    return settings, isinstance(obj, Node | Namespace) and stored_object.metadata.labels
+    return result.api_state.find(type(obj), name, namespace)
 
 
 def _pool_usage(result: SimulationResult) -> dict[str, PoolTotals]:
