@@ -6,16 +6,17 @@ kube-scheduler counts the old pods while it places the new ones, and does not re
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import filterfalse
 
 from msgspec import Struct
 
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.scheduler.plugins.spread_counts import HardConstraintCounts
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -29,7 +30,8 @@ from kschedctl.whatif.pod_distribution import (
     spread_rules,
     uneven_distribution,
 )
-from kschedctl.workloads import WorkloadKey
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _PLUGIN = PodTopologySpread.spec.name
@@ -103,10 +105,14 @@ def spreads_after_rollout(
     return list(spreads.values())
 
 
-def newly_together(api_state: ApiState, rollouts: Sequence[RolloutResult]) -> dict[WorkloadKey, PodDistribution]:
-    """Return the workloads whose rollouts leave all replicas in one domain, although they were apart and could be."""
+def newly_together(result: SimulationResult) -> dict[WorkloadKey, PodDistribution]:
+    """Return the deployed workloads that newly have all replicas in one domain, although they could be apart."""
+    api_state = result.api_state
+    deployed = [rollout.workload for rollout in result.rollouts]
+    deployed += (workload_key(obj) for obj in result.spec.manifests if isinstance(obj, Deployment | StatefulSet))
+    unfinished = set(result.affected_workloads)
     together = {}
-    for key in (rollout.workload for rollout in rollouts if not rollout.stuck):
+    for key in filterfalse(unfinished.__contains__, dict.fromkeys(deployed)):
         pods = bound_pods(api_state, key)
         if len(pods) < 2:
             continue
@@ -117,9 +123,10 @@ def newly_together(api_state: ApiState, rollouts: Sequence[RolloutResult]) -> di
         if distribution is None or not (distribution.is_together and distribution.needs_attention):
             continue
         topology_key = distribution.topology_key
-        earlier_domains = _domains_of(bound_pods(api_state.loaded, key), api_state.loaded, topology_key)
+        earlier_pods = bound_pods(api_state.loaded, key)
+        was_together = len(earlier_pods) > 1 and len(_domains_of(earlier_pods, api_state.loaded, topology_key)) == 1
         usable_nodes = own_nodes(pods[0], api_state.nodes, api_state.find).in_service
-        if len(earlier_domains) > 1 and len({domain_of(node, topology_key) for node in usable_nodes}) > 1:
+        if not was_together and len({domain_of(node, topology_key) for node in usable_nodes}) > 1:
             together[key] = distribution
     return together
 

@@ -16,7 +16,7 @@ REPLICAS_END_TOGETHER = register(
     "replicas-end-together",
     Stage.SCHEDULE,
     Weight.NOTE,
-    "A rollout leaves all replicas on one node or in one zone, although they were apart.",
+    "An install or update newly leaves all replicas on one node or in one zone.",
     "the replicas of {} end up together",
 )
 REPLICAS_DO_NOT_FIT = register(

@@ -160,7 +160,7 @@ def _diagnose(
             timeline=question.timeline,
             unevaluated_pods=list(settled_cluster.unevaluated),
         )
-        if not result.rollouts:
+        if not (result.rollouts or spec.manifests):
             return report
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]

@@ -43,24 +43,22 @@ def spread_notes(
 def together_caveats(
     cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
 ) -> Iterator[Caveat]:
-    """Yield a note for each rollout that leaves replicas together which were apart."""
-    if not (together := newly_together(result.api_state, result.rollouts)):
+    """Yield a note for each install or update that leaves all replicas together, unless they already were."""
+    if not (together := newly_together(result)):
         return
     from kschedctl.causes.placement.wording import located_in  # few rollouts end that way
 
     steps = {}
-    if cluster.options.fixes and len(result.tasks) <= _MAX_PODS_TO_RESIMULATE:
+    if cluster.options.fixes and result.rollouts and len(result.tasks) <= _MAX_PODS_TO_RESIMULATE:
         from kschedctl.operations.simulate.spread_fixes import spreading_steps
 
-        steps = spreading_steps(
-            cluster, options, spec, result, lambda trial: newly_together(trial.api_state, trial.rollouts)
-        )
+        steps = spreading_steps(cluster, options, spec, result, newly_together)
     places = spec.release.workload_locations if spec.release else {}
     for key, distribution in together.items():
         count = distribution.counts[distribution.fullest]
         place = located_in(distribution.topology_key, distribution.fullest)
         message = f"the rollout leaves {'both' if count == 2 else f'all {count:,}'} pods of {key.full_name} {place}"
-        evidence = ["They run apart now."]
+        evidence = ["They run apart now."] if bound_pods(result.api_state.loaded, key)[1:] else []
         step = ""
         if key in steps:
             message += ", because its spread constraint also counts the old pods"
