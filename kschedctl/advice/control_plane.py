@@ -9,19 +9,17 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import is_control_plane
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.own_nodes import node_demands
+from kschedctl.whatif.own_nodes import node_demands, spared_control_plane
 from kschedctl.workloads.workload import WorkloadKey
 
 
 def spared_nodes(pod: Pod, workload: WorkloadKey, cluster: Store) -> frozenset[str]:
-    """Return the control plane nodes, unless a workload runs there or selects them, or there are no other nodes."""
-    control_plane = [node for node in cluster.nodes if is_control_plane(node)]
-    names = frozenset(node.name for node in control_plane)
-    if not names or len(names) == len(cluster.nodes) or workload.kind == "DaemonSet":
+    """Return the control plane nodes to keep a fix off. There are none for a workload that runs there."""
+    names = {node.name for node in cluster.nodes if is_control_plane(node)}
+    if not names or workload.kind == "DaemonSet":
         return frozenset()
     runs_there = any(replica.spec.node_name in names for replica in cluster.descendant_pods(workload))
-    demands = node_demands(pod, cluster.find)
-    return frozenset(node.name for node in control_plane if not (runs_there or demands.singles_out(node)))
+    return frozenset() if runs_there else spared_control_plane(node_demands(pod, cluster.find), cluster.nodes)
 
 
 def changes_or_copies(changes: Sequence[Change], nodes: frozenset[str]) -> bool:

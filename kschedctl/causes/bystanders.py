@@ -23,7 +23,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.own_nodes import NodeDemands, is_system_node, node_demands
+from kschedctl.whatif.own_nodes import NodeDemands, is_system_node, node_demands, spared_control_plane
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _MISSING_HARDWARE_CAUSES: Final = (CauseCode.DEVICES, CauseCode.NO_MATCHING_VOLUME, CauseCode.STORAGE_CAPACITY)
@@ -57,18 +57,14 @@ class Bystanders:
         return frozenset(node.name for node in bystanders)
 
     def spared(self) -> frozenset[str]:
-        """Return the control plane nodes that advice must not open or copy, with or without a taint.
-
-        There are none if the pod singles them out, or if the cluster has no other nodes.
-        """
+        """Return the control plane nodes that advice must not open or copy."""
         baseline = self._cluster.baseline
         if not isinstance(baseline, LoadedCluster):
             return frozenset()
         loaded = loaded_records(baseline).store
-        nodes = baseline.cached(is_control_plane, lambda: list(filter(is_control_plane, loaded.nodes)))
-        if not nodes or len(nodes) == len(loaded.nodes):
+        if not baseline.cached(is_control_plane, lambda: any(map(is_control_plane, loaded.nodes))):
             return frozenset()
-        return frozenset(node.name for node in nodes if not self._demands.singles_out(node))
+        return spared_control_plane(self._demands, loaded.nodes)
 
     def includes(self, node: Node) -> bool:
         """Return whether a node is a bystander: a taint reserves it, and nothing links this pod to the node."""

@@ -11,9 +11,9 @@ the nodes, `marks_foreign_node` reads the same from its rejections.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import chain
+from itertools import chain, filterfalse
 from typing import Final
 
 from msgspec import Struct
@@ -32,7 +32,7 @@ from kschedctl.objects.selectors import (
     required_node_affinity,
 )
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
+from kschedctl.objects.taint_roles import is_control_plane, is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH, OS
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -182,6 +182,22 @@ def is_in_service(node: Node) -> bool:
 def is_system_node(node: Node) -> bool:
     """Return whether a taint keeps a node for the control plane or for the cluster's add-ons."""
     return any(taint.is_hard and is_system_taint(taint.key) for taint in node.spec.taints)
+
+
+def spared_control_plane(demands: NodeDemands, nodes: Sequence[Node]) -> frozenset[str]:
+    """Return the control plane nodes that advice must not open or copy for a pod, with or without a taint.
+
+    There are none if the pod singles them out, or if they serve as the workers because taints reserve all others.
+    """
+    control_plane = list(filter(is_control_plane, nodes))
+    if not control_plane or len(control_plane) == len(nodes):
+        return frozenset()
+    workers = filterfalse(is_control_plane, nodes)
+    # A cordon may be what keeps pods off a control plane that has no taint.
+    is_open = any(demands.is_own(node) and is_in_service(node) for node in control_plane)
+    if is_open and all(demands.reserving_taints(node.spec.taints) for node in workers):
+        return frozenset()
+    return frozenset(node.name for node in control_plane if not demands.singles_out(node))
 
 
 def _asks_for_special_label(requirement: Requirement, node: Node) -> bool:

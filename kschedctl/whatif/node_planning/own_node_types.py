@@ -12,9 +12,10 @@ import msgspec
 from kschedctl.errors import Place
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
+from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import is_fault_domain
@@ -38,9 +39,13 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
     """
     from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog  # slow, and rarely needed
 
-    pod_specs = msgspec.json.encode([pod.spec for pod in pods]).decode()
+    specs = [pod.spec for pod in pods]
+    pod_specs = msgspec.json.encode(specs).decode()
     workers = [node for node in nodes if not is_tainted_control_plane(node) and not is_fargate_node(node)]
-    workers = [node for node in workers if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)] or workers
+    plain_workers = [node for node in workers if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)]
+    # If taints reserve them all for other pods, an open control plane serves as the workers.
+    if not all(_is_reserved(node, specs) for node in plain_workers):
+        workers = plain_workers
     faults = shared_faults(nodes)
     workers = [node for node in workers if node.name not in faults]
     if not (names_accelerator(pod_specs) or '"resourceClaims"' in pod_specs):
@@ -78,6 +83,12 @@ def selectable_zones(nodes: Iterable[Node]) -> set[str]:
     return {
         zone for node_labels in labels if (zone := node_labels.get(ZONE)) and not is_fault_domain(node_labels, zone)
     }
+
+
+def _is_reserved(node: Node, specs: Sequence[PodSpec]) -> bool:
+    """Return whether there are pods, and a lasting taint keeps each of them off a node."""
+    taints = [taint for taint in lasting_taints(node) if taint.is_hard]
+    return bool(specs) and not any(all(is_tolerated(spec.tolerations, taint) for taint in taints) for spec in specs)
 
 
 def _type_name(node: Node) -> str:
