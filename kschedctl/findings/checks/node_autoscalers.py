@@ -121,8 +121,8 @@ def autoscalers_of_simulation(settled_cluster: SettledCluster) -> Iterator[Findi
     yield from _unmodeled_findings(result.api_state.scale_up)
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
-    if result.api_state.autoscaling.enabled and ScaleUpOutcome.from_simulation(result).is_unknown:
-        yield _may_scale_up(result.unscheduled)
+    if result.api_state.autoscaling.enabled and (outcome := ScaleUpOutcome.from_simulation(result)).is_unknown:
+        yield _may_scale_up(outcome.unscheduled)
     if result.pending:
         yield from _missing_node_pools(result.session, settled_cluster.cluster.gaps)
 

@@ -28,6 +28,7 @@ from kschedctl.findings.finding import unknown_if
 from kschedctl.objects.choices import WithChoices
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.objects.well_known import ACCEPT_RISKS
 from kschedctl.observer import SILENT, Observer
@@ -38,6 +39,7 @@ from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.inputs.unrelated_pods import with_unrelated_pods
 from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.check.build import pool_reports, scale_up_reports
@@ -56,7 +58,7 @@ from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.likelihood import RiskImpact
-from kschedctl.whatif.simulate import simulate
+from kschedctl.whatif.stalled_rollouts import simulate_and_resume
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -128,9 +130,14 @@ def _check(
         accepted = _accepted_kinds(impact.workload, risks.objects_of(impact.workload), SILENT)
         return impact.disruption.kind in accepted or _is_known(impact, risks, question.baseline)
 
-    cluster = _with_unrelated_pods(cluster, selects)
+    def is_selected(pod: Pod) -> bool:
+        key = cluster.records.store.workload_of(pod)
+        workload = cluster.records.store.ownership.workload(key)
+        return selects(key, [workload, pod] if workload else [pod])
+
+    cluster = with_unrelated_pods(cluster, is_selected)
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
-    settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
+    settled = simulate_and_resume(cluster.session, prepared.scheduling, prepared.plan())
     risks = ClusterRisks(
         cluster,
         settled,
@@ -181,22 +188,6 @@ def _check(
     with fix_errors():
         return with_fixes(report, open_groups, risks, check_with, only_first_step=question.only_first_step)
     return report
-
-
-def _with_unrelated_pods(cluster: Cluster, selects: Selects) -> Cluster:
-    """Tell the node autoscalers which pending pods are outside the selection."""
-    session = cluster.session
-    unrelated = set()
-    for record in session.pending() if cluster.autoscales else ():
-        if (pod := record.pod.source) is not None:
-            key = cluster.records.store.workload_of(pod)
-            workload = cluster.records.store.ownership.workload(key)
-            if not selects(key, [workload, pod] if workload else [pod]):
-                unrelated.add((pod.namespace, pod.name))
-    if not unrelated:
-        return cluster
-    settings = replace(session.autoscaling, unrelated_pods=frozenset(unrelated))
-    return cluster.with_session(session.with_autoscaling(settings))
 
 
 def _selected_shortfalls(stuck: StuckWorkloads, risks: ClusterRisks, selects: Selects) -> list[Explanation]:

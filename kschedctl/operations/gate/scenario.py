@@ -20,6 +20,7 @@ from kschedctl.operations.gate.revisions import Revisions, read_revisions
 from kschedctl.operations.gate.scenario_orders import repeat_scenario
 from kschedctl.operations.gate.sources import repository_sources
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.inputs.unrelated_pods import with_unrelated_pods
 from kschedctl.operations.simulate.api import (
     SimulationQuestion,
     SimulationRun,
@@ -44,7 +45,7 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
-from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.whatif.scenarios.scenario import Scenario, default_scenario
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -97,6 +98,10 @@ def run_scenario(
         release = with_unchanged_resources(revisions.base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(revisions.base, release))
     question = replace(question, retries_refused=scenario.expectations.counts_own_pending)
+    if replace(scenario.expectations, counts_own_pending=False) == default_scenario().expectations:
+        # Other expectations, such as a cost or a drain, can depend on the nodes that any pending pod gets.
+        namespaces = {obj.namespace for obj in release.objects}
+        cluster = with_unrelated_pods(cluster, lambda pod: pod.namespace in namespaces)
     baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers)
 
     evaluation = _evaluate(scenario, baseline, revisions, unused_paths)

@@ -188,6 +188,11 @@ def _notes(scenario: ScenarioResult) -> Iterator[str]:
         yield from main_notes(simulation)
         return
     yield from (note for note, kind in simulation.note_kinds.items() if kind != "unchanged")
-    if pods := simulation.cluster.already_pending:
+    pods = simulation.cluster.already_pending
+    namespaces = {workload.namespace for workload in simulation.workloads if workload.source}
+    if namespaces or (scenario.is_default and not scenario.unchanged):
+        # Another team's pods would be on the screen of every release. The wide view lists them.
+        pods = [pod for pod in pods if pod.partition("/")[0] in namespaces]
+    if pods:
         yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
     yield from (f"the base revision already has this problem: {text}" for _, text in sentences.excused_rows(scenario))

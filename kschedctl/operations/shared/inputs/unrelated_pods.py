@@ -1,0 +1,20 @@
+"""Keep what autoscalers would do for other pending pods out of an answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.simulation.store import pod_key
+
+
+def with_unrelated_pods(cluster: Cluster, is_related: Callable[[Pod], bool]) -> Cluster:
+    """Tell the node autoscalers which pending pods the question is not about."""
+    session = cluster.session
+    pending = (record.pod.source for record in session.pending()) if cluster.autoscales else ()
+    if not (unrelated := frozenset(pod_key(pod) for pod in pending if pod and not is_related(pod))):
+        return cluster
+    return cluster.with_session(session.with_autoscaling(replace(session.autoscaling, unrelated_pods=unrelated)))
