@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.replacement import stored_spec
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import WorkloadKey
@@ -18,7 +19,7 @@ from kschedctl.workloads import WorkloadKey
 def as_exported(obj: TopLevel, api_state: ApiState, rolled_out: Container[WorkloadKey]) -> TopLevel:
     """Return an object as a real API server would have it. `rolled_out` has the workloads with a simulated rollout."""
     if isinstance(obj, Pod):
-        return _as_admitted(obj, api_state)
+        return _as_started(obj, api_state) if obj.spec.node_name else _as_admitted(obj, api_state)
     if isinstance(obj, ReplicaSet):
         owner = obj.metadata.controller
         if owner and owner.kind == "Deployment" and WorkloadKey(owner.kind, obj.namespace, owner.name) in rolled_out:
@@ -26,12 +27,21 @@ def as_exported(obj: TopLevel, api_state: ApiState, rolled_out: Container[Worklo
     return obj
 
 
+def _as_started(pod: Pod, api_state: ApiState) -> Pod:
+    """Return a pod that failed to start in the input as running, if the changes have removed its obstacle."""
+    if pod.status.phase != "Pending" or not loaded_records(api_state.autoscaling.loaded).start_failure(pod):
+        return pod
+    if not api_state.is_available(pod):
+        return pod
+    return replace(pod, status=PodStatus(phase="Running", resource_claim_statuses=pod.status.resource_claim_statuses))
+
+
 def _as_admitted(pod: Pod, api_state: ApiState) -> Pod:
     """Return a pod with what admission has added, such as LimitRange defaults.
 
     Until a new pod is bound, `api_state` holds the pod as its controller submitted it.
     """
-    if pod.spec.node_name or pod.metadata.creation_timestamp:
+    if pod.metadata.creation_timestamp:
         return pod
     tracked_pod = api_state.tracked_by_key.get(pod_key(pod))
     if tracked_pod is None or tracked_pod.record is None or api_state.loaded.pod(pod_key(pod)) is pod:

@@ -113,10 +113,7 @@ class StartRule:
         if is_supplied(record, manifests) or self._waited_for_other_pod(pod, record):
             return True
         # Without the PVC, only the Event says which pods have the volume.
-        holders = [
-            self._loaded_records.store.pod((pod.namespace, name)) for name in named_volume_users(record.message)
-        ]
-        return bool(holders) and all(holder and self._session.find_bound(holder) is None for holder in holders)
+        return are_volume_users_gone(record, self._session)
 
     def _waited_for_other_pod(self, pod: Pod, record: Record) -> bool:
         """Return whether a failure is explained by a pod of the input that had the same volume on another node."""
@@ -164,6 +161,13 @@ class StartRule:
             epoch_seconds(replica.metadata.creation_timestamp) or 0 for replica in filter(is_ready, replicas)
         )
         return max(ready_times, default=0) < created_at
+
+
+def are_volume_users_gone(record: Record, session: Session) -> bool:
+    """Return whether a Multi-Attach error names pods of the input, all of which the question has removed."""
+    loaded = loaded_records(session.autoscaling.loaded).store
+    holders = [loaded.pod((record.subject.namespace, name)) for name in named_volume_users(record.message)]
+    return bool(holders) and all(holder and session.find_bound(holder) is None for holder in holders)
 
 
 def _is_lasting(conflict: AttachConflict) -> bool:

@@ -38,7 +38,9 @@ def outdated_pods(
                 and is_deleted_by_update(workload, ordinal)
             ]
         case DaemonSet() if not uses_on_delete_strategy(workload):
-            newest_pod = max(owned_pods := get_pods(workload), key=_generation, default=None)
+            # The revision label of a simulated pod is unlike any real one, so all others would seem outdated.
+            owned_pods = [pod for pod in get_pods(workload) if pod.metadata.creation_timestamp]
+            newest_pod = max(owned_pods, key=_generation, default=None)
             if newest_pod is not None and _generation(newest_pod):
                 pods = _pods_not_at_revision(owned_pods, newest_pod.metadata.labels.get(REVISION_LABEL, ""))
     return [pod for pod in pods if not pod.is_terminating]

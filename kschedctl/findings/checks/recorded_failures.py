@@ -252,6 +252,7 @@ def _pod_findings(
     store_after: Store | None = None,
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
+    from kschedctl.simulation.pod_start import are_volume_users_gone
     from kschedctl.whatif.contradictions import binding_webhook
 
     if not (contradictions := _contradictions(cluster.session)):
@@ -267,7 +268,7 @@ def _pod_findings(
             record = contradiction.record
             if is_updated and contradiction.scope == workload and _is_about_old_template(contradiction, cluster):
                 continue
-            if is_supplied(record, skipped_objects):
+            if is_supplied(record, skipped_objects) or are_volume_users_gone(record, session):
                 continue
             is_refusal = contradiction.stage is Stage.CREATE
             if is_refusal and is_refusal_lifted(record, pod_record, contradictions.records, cluster.session, session):

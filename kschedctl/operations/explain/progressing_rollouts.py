@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.wording import Wording
@@ -15,7 +16,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.records import SILENT_GRACE, Records
 from kschedctl.simulation.replicas import is_in_rollout
-from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import revision_of
@@ -43,6 +44,31 @@ def progressing_rollouts(
     from kschedctl.whatif.stalled_rollouts import rollouts_that_end  # most reports need no simulation
 
     return [candidates[key] for key in sorted(rollouts_that_end(cluster.session, candidates))]
+
+
+def without_ended_waits(cluster: Cluster, shortfalls: Sequence[Shortfall]) -> list[Shortfall]:
+    """Drop the wait for an earlier replica if the changes or new nodes let the StatefulSet get all its pods.
+
+    A changed cluster keeps its pending pods, so that they can be explained. One that now fits holds up no other.
+    """
+    session = cluster.session
+    loaded = session.autoscaling.loaded
+    waits = {shortfall.workload for shortfall in shortfalls if _waits_for_replica(shortfall)}
+    if not waits or not (cluster.changes or cluster.autoscales):
+        return list(shortfalls)
+    from kschedctl.whatif.stalled_rollouts import rollouts_that_end  # most reports need no simulation
+
+    if ended := rollouts_that_end(session, waits):
+        # If the input alone would let it go on, then the simulation has missed the reason for the wait.
+        unchanged = session.with_objects(loaded.objects, cluster.options).with_autoscaling(AutoscalingSettings(loaded))
+        ended -= rollouts_that_end(unchanged, ended)
+    return [
+        shortfall for shortfall in shortfalls if not (_waits_for_replica(shortfall) and shortfall.workload in ended)
+    ]
+
+
+def _waits_for_replica(shortfall: Shortfall) -> bool:
+    return shortfall.reason.code == BlockCode.EARLIER_REPLICA
 
 
 def _waits_for_own_quota(shortfall: Shortfall, cluster: Cluster) -> bool:

@@ -23,7 +23,7 @@ from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.bound_pods import StartFixes, bound_pod_reports, with_first_advice_tested
-from kschedctl.operations.explain.progressing_rollouts import progressing_rollouts
+from kschedctl.operations.explain.progressing_rollouts import progressing_rollouts, without_ended_waits
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest, requests_for_pending_pods
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
@@ -202,7 +202,7 @@ class StuckWorkloads:
 
     @cached_property
     def _shortfalls(self) -> list[Shortfall]:
-        return self._find(self.namespace, self._workload)
+        return without_ended_waits(self.cluster, self._find(self.namespace, self._workload))
 
     def _find(self, namespace: str | None, workload: WorkloadKey | None = None) -> list[Shortfall]:
         return list(map(_with_rule, find_shortfalls(self._records, self.cluster.session, namespace, workload)))
