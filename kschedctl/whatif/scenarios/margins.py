@@ -8,6 +8,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -136,7 +137,10 @@ def _newly_hit(
     lacked_pods = {pod.workload for pod in impact.before.tasks if pod.pending}
     lacked_pods |= {pod.workload for pod in impact.after.not_created}
     added = (pods.keys() & impact.added) - lacked_pods
-    hit = pods.keys() - lacked_pods - added
+    # The manifest of an unchanged CronJob starts a run, which the cluster without the change only lacks for now.
+    unchanged_runs = {workload_key(obj) for obj in impact.after.spec.manifests if isinstance(obj, CronJob)}
+    unchanged_runs -= {change.workload for change in impact.workloads}
+    hit = pods.keys() - lacked_pods - added - unchanged_runs
     contest = Contest(trial)
     for exposure in before.known_exposures:
         hit -= _without_margin(hit, exposure, contest, impact)
