@@ -56,6 +56,7 @@ origins = property(
 has_events = property(lambda self: bool(self._events_by_subject))
 taken_at = property(lambda self: self.time.now if any(header.taken_at for header in self._headers) else None)
 keeps_claims = False  # a replacement pod now gets its own claims
+counts_own_pending = False  # no scenario file could set it, and `SimulationSpec` now has it
 
 
 def create_pods(self: ApiState, pods: Iterable[Pod], origin: PodOrigin = PodOrigin.NEW, batch: object = None) -> None:

@@ -604,6 +604,7 @@ MOVED: Final = {
     "whatif.disruption.survival:fatal_losses": "_compat.simulation",
     "whatif.disruption.survival:too_few": "_compat.simulation",
     "whatif.fleet.demand:most_of": "whatif.node_planning.node_fit:max_copies_per_node",
+    "causes.reasons:POD_CONFLICTS": "scheduler.framework.rejection_cause",
     "whatif.node_planning.limit_names:lacking_resources": "_compat.pods",
     "whatif.node_planning.limit_names:lacks_room": "_compat.pods",
     "whatif.fleet.failures": "whatif.risks.failure_tolerance",

@@ -12,6 +12,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
@@ -20,7 +21,6 @@ from kschedctl.simulation.scheduling_cycle import decide, run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, TrackedPod
-from kschedctl.whatif.room import SHORTAGES
 from kschedctl.whatif.transaction.diagnosis import diagnosis_from_decision
 from kschedctl.whatif.transaction.results import PlacementAnswer
 from kschedctl.workloads import WorkloadKey, with_generated_claims

@@ -110,6 +110,7 @@ OLD_MEMBERS: Final = {
     "whatif.risks.failure_tolerance": {"FailureTolerance.fatal": "members:fatal"},
     "whatif.evaluation.preemption_cascade": {"CascadeVictim.keeps_claims": "members:keeps_claims"},
     "whatif.scenarios.scenario": {"Scenario.told": "change_texts"},
+    "whatif.scenarios.values": {"Expectations.counts_own_pending": "members:counts_own_pending"},
 }
 """Module -> old member of one of its classes -> an attribute path from the instance, or `module:adapter`."""
 

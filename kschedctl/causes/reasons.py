@@ -21,10 +21,8 @@ from msgspec import field
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_system_taint
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, Cause, CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES, marks_foreign_node, marks_out_of_service
-from kschedctl.whatif.room import POD_CONFLICTS as POD_CONFLICTS
-from kschedctl.whatif.room import SHORTAGES as SHORTAGES
 
 _NARROWING_ORDER: Final = (
     CauseCode.NODE_NAME,

@@ -35,7 +35,7 @@ from kschedctl.causes.headline import choose_headline
 from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.last_resorts import LARGER_NODES, OTHER_ZONE, WITHOUT_HOST_PORT, for_oversized_request
 from kschedctl.causes.naming import NamedNodes, alternatives, kubectl_command
-from kschedctl.causes.reasons import SHORTAGES, Narrowing, rejected_nodes
+from kschedctl.causes.reasons import Narrowing, rejected_nodes
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.steps.candidate import CandidateStep, LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
@@ -45,7 +45,7 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 
 _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.VOLUME_TOPOLOGY: "the pod's volume",

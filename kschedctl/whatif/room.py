@@ -6,7 +6,7 @@ The pod's FailedScheduling event cannot tell, because it has only the first reas
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Hashable, Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 import numpy as np
 
@@ -14,14 +14,10 @@ from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, Cause
 from kschedctl.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
-
-SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
-POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
-"""The causes that allow only one pod per node or domain."""
 
 Rejections: TypeAlias = Sequence[tuple[Cause, Collection[Hashable]]]
 """Each cause with all the nodes that it rules out."""

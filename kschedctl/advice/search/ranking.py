@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, idea_key, includes_steps
 from kschedctl.causes.steps.costs import COSTS
@@ -29,7 +28,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 

@@ -21,7 +21,6 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.naming import found_label, kubectl_command, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.resources.lost_devices import lost_devices
 from kschedctl.causes.steps.suspect import value_text
@@ -35,7 +34,7 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.units import format_quantity
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 
 _RULE_NAMES: Final = {
     "namespaceSelector": "pod affinity's namespaceSelector",

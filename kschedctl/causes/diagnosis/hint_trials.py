@@ -20,14 +20,14 @@ from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.naming import domain_noun, titles
 from kschedctl.causes.pods.awaited_pods import bound_companions, has_pending_companion
-from kschedctl.causes.reasons import SHORTAGES, PodObstacle, rejected_nodes
+from kschedctl.causes.reasons import PodObstacle, rejected_nodes
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, Cause, CauseCode
 from kschedctl.simulation.nodes import add_nodes
 from kschedctl.simulation.scheduling_cycle import decide
 from kschedctl.simulation.simulator import Simulator

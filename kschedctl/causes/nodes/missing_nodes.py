@@ -15,13 +15,13 @@ from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import FailedAttempt, bound_pods_of, is_movable
 from kschedctl.causes.filter_wording import node_state
 from kschedctl.causes.naming import NamedNodes, kubectl_command, pools_scope
-from kschedctl.causes.reasons import POD_CONFLICTS, SHORTAGES, ReasonGroup, only_rejected_by, rejected_nodes
+from kschedctl.causes.reasons import ReasonGroup, only_rejected_by, rejected_nodes
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.mismatch import field_of
 from kschedctl.objects.node import Node
 from kschedctl.objects.taint_roles import is_removal_taint
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
 from kschedctl.whatif.own_nodes import is_in_service, marks_out_of_service, own_nodes
 
 NODES_DOWN: Final = "NodesDown"

@@ -15,7 +15,7 @@ from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts, pods_by_owner
 from kschedctl.causes.naming import NamedNodes, domain_noun, titles
 from kschedctl.causes.pods.pod_affinity_fixes import preferred_affinity
-from kschedctl.causes.reasons import POD_CONFLICTS, ReasonGroup, only_rejected_by
+from kschedctl.causes.reasons import ReasonGroup, only_rejected_by
 from kschedctl.causes.stages.pdb_fixes import active_bounds, is_singleton, scale_up_fix
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
@@ -31,7 +31,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, CauseCode
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey

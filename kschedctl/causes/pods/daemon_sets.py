@@ -16,12 +16,12 @@ from kschedctl.causes.facts import FailedAttempt, PodFacts, is_movable, pods_by_
 from kschedctl.causes.filter_wording import placeholders, shortage_clause, wording_of
 from kschedctl.causes.naming import NamedNodes, listed, titles
 from kschedctl.causes.nodes.missing_nodes import capacity_when_emptied
-from kschedctl.causes.reasons import SHORTAGES, PodObstacle, ReasonGroup
+from kschedctl.causes.reasons import PodObstacle, ReasonGroup
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node, should_run_on
 
 _OWN_NODE: Final = "a DaemonSet pod can run only on its own node, so new nodes do not help"

@@ -25,7 +25,6 @@ from kschedctl.causes.naming import listed
 from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.pools.requirement_fixes import requirement_fixes
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
 from kschedctl.causes.steps.edits import PodPatch
@@ -40,7 +39,7 @@ from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.own_pools import OwnPools, is_at_limit, own_pools

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.naming import kubectl_command
-from kschedctl.causes.reasons import POD_CONFLICTS, SHORTAGES
 from kschedctl.causes.recorded.claims import missing_claim_wording, unbound_claim_wording
 from kschedctl.causes.recorded.evidence import (
     conflicts,
@@ -38,7 +37,7 @@ from kschedctl.objects.units import format_quantity
 from kschedctl.objects.wording import Wording
 from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.recorded_message import parse_message
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
 from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records, pvc_names
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.changes.losses import with_price_of_restart

@@ -25,7 +25,6 @@ from kschedctl.causes.hint_parts import HintAction, HintPart
 from kschedctl.causes.inherited import InheritedField, inherited_field, overhead_source, written_spec
 from kschedctl.causes.last_resorts import LARGER_NODES, REQUEST_BELOW_LIMIT, SMALLER_REQUEST
 from kschedctl.causes.naming import listed, title
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.resources.request_parts import quantity_text, request_parts, request_parts_text, request_setters
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.karpenter import NodePool
@@ -38,7 +37,7 @@ from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import amount_phrase
 from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.pod_template import template_path
 

@@ -16,12 +16,12 @@ from kschedctl.causes.base import BlockCause, FixOrder, Remark
 from kschedctl.causes.facts import MISPLACED_VOLUME, Origin, Origins
 from kschedctl.causes.nodes.contradicting_requirements import ContradictingRequirements
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
-from kschedctl.causes.reasons import SHORTAGES, Narrowing, ReasonGroup, outranks_size
+from kschedctl.causes.reasons import Narrowing, ReasonGroup, outranks_size
 from kschedctl.causes.rejection import FilterRejection, origin_of
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
 _CAUSES_FIXED_IN_TEMPLATE: Final = (

@@ -12,7 +12,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
@@ -35,7 +34,7 @@ from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.check.sentences import requested_resource
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES

@@ -17,13 +17,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors, fix_errors
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.orders import order_fixes, repeat_question
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.diagnostic.subject import Answer
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.cuts import OrderBudget

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
 from kschedctl.causes.naming import title
-from kschedctl.causes.reasons import SHORTAGES, main_reason
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import main_reason
 from kschedctl.objects.phrases import as_clause
 from kschedctl.objects.selectors import companion_selectors
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.workloads import WorkloadKey
 
 _CYCLE_STEPS: Final = {

@@ -7,7 +7,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
@@ -39,7 +38,7 @@ from kschedctl.reports.wording.next_steps import failure_step
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 
 _MAX_PURCHASES_IN_STEP: Final = 3
 

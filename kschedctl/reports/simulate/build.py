@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause, named
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
-from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.symptoms.symptom import filter_rejection
@@ -51,6 +50,7 @@ from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary, source_place
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection

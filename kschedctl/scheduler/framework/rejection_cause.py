@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
@@ -40,6 +40,11 @@ class CauseCode(StrEnum):
     CSI_DRIVER_MISSING = "CSIDriverMissing"
     DEVICES = "Devices"
     RESIZE = "Resize"
+
+
+SHORTAGES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.TOO_MANY_PODS)
+POD_CONFLICTS: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
+"""The causes that allow only one pod per node or domain."""
 
 
 class Cause(Struct, frozen=True):

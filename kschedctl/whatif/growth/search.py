@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
@@ -32,7 +32,7 @@ from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, 
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.room import POD_CONFLICTS, SHORTAGES, current_rejections, sole_causes
+from kschedctl.whatif.room import current_rejections, sole_causes
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.workload import WorkloadKey
 

@@ -9,11 +9,11 @@ from msgspec import Struct
 
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.own_nodes import own_nodes
-from kschedctl.whatif.room import SHORTAGES, current_rejections, lacking_room, sole_causes
+from kschedctl.whatif.room import current_rejections, lacking_room, sole_causes
 from kschedctl.whatif.scenarios.baseline import cause_of
 from kschedctl.whatif.simulate import SimulationResult
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.diagnosis.other_schedulers import scheduler_refusal
-from kschedctl.causes.reasons import SHORTAGES, main_reason
+from kschedctl.causes.reasons import main_reason
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import ReplicasTogether, stuck_rollout_cause
 from kschedctl.causes.stages.registry import cause_of_reason
@@ -32,7 +32,7 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
