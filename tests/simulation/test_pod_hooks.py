@@ -165,6 +165,8 @@ def test_report_names_the_blocker(answer, register, controller, stage, command):
         "nextStep": "",
         "unsetIn": "",
         "unsetContainers": [],
+        "podStatusReason": "",
+        "podStatusMessage": "",
         "wording": None,
     }
 
