@@ -114,6 +114,8 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     """StatefulSetRecreateStrategy."""
     suspended_job_resources: bool = False
     """MutablePodResourcesForSuspendedJobs."""
+    mutable_volume_affinity: bool = False
+    """MutablePVNodeAffinity."""
 
     @classmethod
     def from_gates(
@@ -152,5 +154,6 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
             stateful_set_recreate=is_gate_enabled("StatefulSetRecreateStrategy"),
             suspended_job_resources=is_gate_enabled("MutablePodResourcesForSuspendedJobs"),
             init_container_limits=is_gate_enabled("PodLevelResourcesFixInitContainerLimits"),
+            mutable_volume_affinity=is_gate_enabled("MutablePVNodeAffinity"),
             mldsa_certificates=is_gate_enabled("PodCertificateMLDSA"),
         )

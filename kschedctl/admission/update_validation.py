@@ -35,7 +35,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.well_known import ARCH, BETA_REGION, BETA_ZONE, OS, REGION, ZONE
 
 _STATEFUL_SET_MESSAGE: Final = (
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', "
@@ -51,6 +52,15 @@ _POD_MESSAGE: Final = (
 )
 _JOB_POLICIES: Final = ("spec.podFailurePolicy", "spec.successPolicy")
 """An apply replaces their rules as a whole, so fewer values are a change too."""
+_VOLUME_AFFINITY: Final = "spec.nodeAffinity"
+_VOLUME_SOURCE: Final = "spec.persistentvolumesource"
+_LABEL_SUCCESSORS: Final = {
+    BETA_ZONE: ZONE,
+    BETA_REGION: REGION,
+    "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
+    "beta.kubernetes.io/arch": ARCH,
+    "beta.kubernetes.io/os": OS,
+}
 _CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 _UNEXPANDABLE_MESSAGE: Final = (
     "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
@@ -75,7 +85,7 @@ def update_problems(
     Args:
         old_object: The live object.
         new_object: The manifest.
-        gates: Affects only the wording.
+        gates: Affects the wording, and whether a PV's node affinity can change.
         is_complete: Whether a field that the live object lacks is known to be unset.
         document: The manifest as written, to compare the fields that are not read.
     """
@@ -85,6 +95,8 @@ def update_problems(
         for path, new_value in _immutable_fields(new_object, is_complete=False).items()
         if new_value is not None and old_fields.get(path) not in (None, new_value)
     }
+    if gates and gates.mutable_volume_affinity:
+        changes.pop(_VOLUME_AFFINITY, None)
     paths = _changed_unread_fields(old_object, new_object, document or {}, is_complete=is_complete)
     if isinstance(old_object, Pod) and isinstance(new_object, Pod):
         applied_count = value_count((old_object.metadata.kschedctl_digests or {}).get(APPLIED_VALUES, ""))
@@ -179,6 +191,8 @@ def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) 
             return Field("spec").forbidden(_CLAIM_MESSAGE)
         case Pod():
             return Field("spec").forbidden(_POD_MESSAGE)
+        case PersistentVolume() if field.path == _VOLUME_SOURCE:
+            return field.forbidden(f"{_VOLUME_SOURCE} is immutable after creation")
         case PriorityClass() if field.path == "value":
             return field.forbidden("may not be changed in an update.")
         case StorageClass() if field.path != "volumeBindingMode":
@@ -273,11 +287,31 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
                 "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),
                 "spec.volumeName": obj.spec.volume_name or None,
             }
+        case PersistentVolume():
+            directory = obj.spec.local or obj.spec.host_path
+            handle = obj.spec.csi and obj.spec.csi.volume_handle
+            return {
+                _VOLUME_AFFINITY: _comparable_affinity(obj),
+                _VOLUME_SOURCE: (directory.path if directory else handle) or None,
+                "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),
+            }
         case StorageClass():
             return {"provisioner": obj.provisioner or None, "volumeBindingMode": obj.volume_binding_mode}
         case PriorityClass():
             return {"value": obj.value, "preemptionPolicy": obj.preemption_policy}
     return {}
+
+
+def _comparable_affinity(volume: PersistentVolume) -> list[object] | None:
+    """An update may replace a beta label with its successor."""
+    affinity = volume.spec.node_affinity
+    if affinity is None or affinity.required is None:
+        return None
+    terms: list[object] = []
+    for term in affinity.required.node_selector_terms:
+        rules = [replace(rule, key=_LABEL_SUCCESSORS.get(rule.key, rule.key)) for rule in term.match_expressions]
+        terms.append((rules, term.match_fields))
+    return terms
 
 
 def _comparable_claim_template(claim: PersistentVolumeClaim) -> object:

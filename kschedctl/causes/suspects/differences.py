@@ -15,6 +15,9 @@ from copy import deepcopy
 from itertools import product
 from typing import Any, Final
 
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.suspect import Suspect, SuspectField, field_label, value_text
 from kschedctl.causes.suspects.field_differences import (
     FieldDifference,
@@ -64,7 +67,7 @@ def undone_differences(
         document: The whole object as the user wrote it. The patches apply to this document.
         is_exact: Whether both versions record the same fields. See `field_differences`.
     """
-    differences = field_differences(old, new, (), is_exact)
+    differences = map(_with_default_account, field_differences(old, new, (), is_exact))
     groups = group_pairs((_group_key(difference), difference) for difference in differences)
     suspects = []
     for group in groups.values():
@@ -82,8 +85,21 @@ def undone_differences(
             looks_meant=all(_looks_meant(difference, is_known) for difference in group),
             is_difference=True,
         )
+        if any(map(_adds_container, group)):  # The release would not work without it.
+            suspect = replace(suspect, kind=FixKind.WORKAROUND, note=FixKind.UNDO.consequence)
         suspects.append(suspect)
     return suspects
+
+
+def _with_default_account(difference: FieldDifference) -> FieldDifference:
+    """A removed serviceAccountName returns from its deprecated alias in the live object, so name the default."""
+    is_added_account = difference.path[-1] == "serviceAccountName" and difference.old is None
+    return difference._replace(old="default") if is_added_account else difference
+
+
+def _adds_container(difference: FieldDifference) -> bool:
+    path = difference.path[:-1] if isinstance(difference.path[-1], int) else difference.path
+    return difference.old is None and path[-1] in ("containers", "initContainers")
 
 
 def _group_key(difference: FieldDifference) -> object:
