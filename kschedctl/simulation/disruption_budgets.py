@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping
 from math import ceil
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -22,6 +23,8 @@ from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
+
+SYNC_FAILED: Final = "SyncFailed"
 
 
 class PdbState(Struct, eq=False):
@@ -200,7 +203,9 @@ class DisruptionBudgets:
                 loaded.shared_cache[cache_key] = loaded_pods.total > 0, loaded_pods.status_counts(loaded, loaded_pdb)
             had_pods, loaded_counts = loaded.shared_cache[cache_key]
             reported_counts = (status.expected_pods, status.desired_healthy, status.current_healthy)
-            if any(reported_counts) or status.disruptions_allowed:
+            # After a failed sync, the status still has the counts of the last one that worked.
+            is_stale = any(condition.reason == SYNC_FAILED for condition in status.conditions)
+            if (any(reported_counts) and not is_stale) or status.disruptions_allowed:
                 reported_counts = reported_counts if any(reported_counts) else loaded_counts
                 counts = zip(reported_counts, status_counts, loaded_counts, strict=True)
                 status_counts = tuple(reported + current - initial for reported, current, initial in counts)

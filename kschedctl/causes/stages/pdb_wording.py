@@ -16,7 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
-from kschedctl.simulation.disruption_budgets import PdbState, is_healthy, split_by_scale
+from kschedctl.simulation.disruption_budgets import SYNC_FAILED, PdbState, is_healthy, split_by_scale
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.disruption.drain import BlockingPdb
@@ -135,7 +135,7 @@ def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:
         text += ", but they have no owner"
     yield text
     for condition in pdb_state.source.status.conditions:
-        if condition.reason == "SyncFailed" and condition.message:
+        if condition.reason == SYNC_FAILED and condition.message:
             yield f"its condition says: {bounded(condition.message, 200)}"
 
 
