@@ -83,7 +83,7 @@ WORDING: Final[Mapping[str, RejectionTemplates]] = {
     ),
     "TooLarge": RejectionTemplates(
         "the {key} request is too large for {nodes}, even when empty",
-        "Check the {request}. If the pod needs that much, add nodes with more than {needs} {key}",
+        "Check the {request}. If the pod needs that much, add nodes with at least {needs} {key} free",
         (_SUITABLE_NODE, _clearing("Lower the {request}, if the pod can do with less")),
     ),
     "NotOffered": RejectionTemplates(

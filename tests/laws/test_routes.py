@@ -7,7 +7,9 @@ from tests.laws.routes import answers_by_route
 from tests.laws.screens import show
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.check_clusters import app
+from tests.support.cases import patched
+from tests.support.causes import GPU, gpu_spec
+from tests.support.check_clusters import app, running
 
 _NOT_YET = "the cause arose after the release, so the earlier snapshot cannot show it"
 _BY_CHANCE = "the zone of a new volume is still open, so the gate has a doubt with the same step, and no cause"
@@ -63,3 +65,26 @@ def test_check_fails_on_what_another_scheduler_has_recorded(in_tmp_path, is_reje
 def test_custom_resource_stands_for_its_pending_pod_in_a_question_but_not_in_a_change(problem):
     assert show("explain cluster/orders -n data -c after.json --no-fixes").exit_code == 1
     assert show("simulate --delete data/cluster/orders -c after.json --no-fixes").exit_code == 2
+
+
+@pytest.mark.parametrize("command", ["explain", "simulate", "check"])
+def test_nodes_without_a_device_do_not_hide_those_with_too_few(in_tmp_path, command):
+    gpu_node = patched(m.node("g1"), status={"allocatable": {GPU: "1"}})
+    trainer = running(m.deployment("trainer", 1, gpu_spec(2)), "")
+
+    def cause_beside(*nodes):
+        report = cli.ask_json(f"{command} --no-fixes", [*nodes, gpu_node, *trainer]).report
+        return report["blocked"][0]["cause"]["nextStep"]
+
+    assert cause_beside(m.node("a1"), m.node("a2")) == cause_beside()
+
+
+@pytest.mark.parametrize("command", ["drain a1", "simulate --drain a1"])
+def test_pod_with_two_pdbs_is_the_only_one_that_they_block(in_tmp_path, command):
+    for_all = m.pdb("web", "all", maxUnavailable=2)
+    for_all["spec"]["selector"] = {}
+    cluster = [m.node("a1"), m.node("a2"), *app("web", "a1", "a2"), *app("api", "a2"), *app("db", "a1")]
+
+    report = cli.ask_json(f"{command} --no-fixes", [*cluster, m.pdb("web", maxUnavailable=1), for_all]).report
+
+    assert [entry["workload"]["name"] for entry in report["blocked"]] == ["web"]

@@ -27,6 +27,7 @@ from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.whatif.shortfall_wording import terminating_wording
@@ -111,11 +112,19 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     if pdbs := [pdb for pdb in bypassed if api_state.bypassed_pdbs[pdb.name] or not pdb.disruptions_allowed]:
         from kschedctl.causes.stages.pdb_wording import no_eviction_clause  # only a blocked drain needs it
 
+        def has_several_pdbs(task: TrackedPod) -> bool:
+            return sum(pdb.selects(task.pod) for pdb in pdbs) > 1
+
         is_exhausted = len(pdbs) == 1 and not pdbs[0].disruptions_allowed
-        evicted_pods = (pod for pod in settled_cluster.result.tasks if pod.running_on)
+        evicted_pods = [pod for pod in settled_cluster.result.tasks if pod.running_on]
         message = f"PodDisruptionBudget {listed(sorted(pdb.name for pdb in pdbs))} would block this drain"
+        if is_exhausted:
+            message += f", because {no_eviction_clause(pdbs[0])}"
+        elif all(pdb.disruptions_allowed for pdb in pdbs) and any(map(has_several_pdbs, evicted_pods)):
+            message += ", because the Eviction API rejects a pod that several PDBs select"
+            evicted_pods = list(filter(has_several_pdbs, evicted_pods))
         yield DRAIN_BLOCKED_BY_PDB.finding(
-            f"{message}, because {no_eviction_clause(pdbs[0])}" if is_exhausted else message,
+            message,
             sorted(workload_key(pdb.source) for pdb in pdbs),
             evidence=["kubectl drain would not finish. This result assumes that the pods are evicted anyway."],
             settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],

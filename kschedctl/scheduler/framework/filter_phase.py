@@ -143,6 +143,8 @@ class FilterPhase:
         columns = self._status_columns(compares_texts=ignores_amounts)
         for plugin, verdicts in self.verdicts:
             if ignores_amounts and plugin.spec.details_are_amounts:
+                # Reports set the nodes that have none of a resource apart from those with too little.
+                columns += [totals == 0 for totals in self._totals(plugin, plugin_states)]
                 continue
             inputs = (
                 plugin.detail_inputs(plugin_states[plugin.name], self.rows) if plugin.name in plugin_states else ()
@@ -150,6 +152,10 @@ class FilterPhase:
             is_rejected = verdicts.codes != 0
             columns += [column * is_rejected for column in ([np.arange(len(rows))] if inputs is None else inputs)]
         return group_by_values(np.flatnonzero(rows), columns)
+
+    def _totals(self, plugin: AnyPlugin, plugin_states: Mapping[str, Any]) -> Sequence[Column]:
+        inputs = plugin.detail_inputs(plugin_states[plugin.name], self.rows) if plugin.name in plugin_states else None
+        return list(inputs or ())[2::3]
 
     def extreme_details(self, groups: Sequence[Ints], plugin_states: Mapping[str, Any]) -> list[list[Detail]]:
         """Return the details with the smallest and largest amounts in each group, other than its first row's."""

@@ -58,7 +58,8 @@ class PluginSpec(Struct, frozen=True, kw_only=True):
         reads_only_taints: Whether it reads only tolerations, taints and `spec.unschedulable`, and never skips.
             Pods with equal tolerations share its results.
         details_are_amounts: Whether rows that it rejects for the same reasons differ only in the `free` and `total`
-            of their details, and `detail_inputs` returns those. A summary then describes only the extremes.
+            of their details, and `detail_inputs` returns three columns for each: whether it applies, `free` and
+            `total`. A summary then describes only the extremes.
     """
 
     name: str
