@@ -286,6 +286,15 @@ def test_node_of_a_local_volume_is_called_gone_only_if_it_is(host):
     assert ("no longer exists" in cause["text"]) == ("delete PVC data" in cause["nextStep"]) == (host == "lost")
 
 
+@pytest.mark.parametrize(("volume_day", "is_new"), [("02", True), ("01", False)])
+def test_local_volume_as_new_as_its_pod_is_not_said_to_have_lost_its_node(volume_day, is_new):
+    claim, volume, storage_class, pod = pending_on_local_volume("example")
+    volume["metadata"]["creationTimestamp"] = f"2026-01-{volume_day}T00:00:00Z"
+    pod["metadata"]["creationTimestamp"] = "2026-01-02T00:00:00Z"
+    cause = result("explain", [*NODES, claim, volume, storage_class, pod])["cause"]
+    assert ("nodeAffinity" in cause["nextStep"]) == ("no longer" not in cause["text"]) == is_new
+
+
 def test_pdb_that_waits_for_an_already_pending_pod_gives_its_step():
     running = owned("db-0", m.pod_spec(100, nodeName="a1"), "StatefulSet", "db")
     running["status"]["conditions"] = [{"type": "Ready", "status": "True"}]

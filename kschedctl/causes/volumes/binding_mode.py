@@ -27,7 +27,7 @@ def misplaced_volume(attempt: FailedAttempt) -> Iterator[Remark]:
         origin = attempt.origins.by_cause.get(reason.cause)
         if not (origin and origin.immediate_class and only_rejected_by(reason, attempt.reasons)):
             continue
-        if not _was_created_with_pod(reason.cause.name, attempt):
+        if not was_created_with_pod(reason.cause.name, attempt):
             continue
         name = origin.immediate_class
         # A Job that has since ended may have written to the volume, so no command deletes it.
@@ -45,7 +45,7 @@ def misplaced_volume(attempt: FailedAttempt) -> Iterator[Remark]:
         return
 
 
-def _was_created_with_pod(claim_name: str, attempt: FailedAttempt) -> bool:
+def was_created_with_pod(claim_name: str, attempt: FailedAttempt) -> bool:
     """Return whether the input has the pod as pending, and a volume of the same age that no pod has mounted."""
     loaded = attempt.loaded
     namespace = attempt.decision.pod.namespace

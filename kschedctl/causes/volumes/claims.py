@@ -20,6 +20,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import alternatives, kubectl_command, requirement_text
 from kschedctl.causes.nodes.node_selection import terms_text
+from kschedctl.causes.volumes.binding_mode import was_created_with_pod
 from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
 from kschedctl.causes.volumes.static_binding import (
     retain_command,
@@ -296,6 +297,14 @@ def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin
         return origin
     if not attempt.was_rejected:
         return replace(origin, clause=f"{origin.demand}, which is gone")
+    if was_created_with_pod(attempt.main.cause.name, attempt):
+        return replace(
+            origin,
+            clause=f"{origin.demand}, which does not exist",
+            remarks=(Remark("LostNode", "the PV is as new as the pod, so it may name the wrong node"),),
+            hint="Check the node name in the PV's nodeAffinity. That field is immutable, so to correct it, delete "
+            f"the PV and PVC {origin.bound_claim}, and create both again",
+        )
     return replace(
         origin,
         clause=f"{origin.demand}, which no longer exists",
