@@ -126,6 +126,9 @@ class WorkloadTrial:
         restarts_pods = pod_patches(fix.steps) and self._running_count
         if restarts_pods and (strategy := self._no_surge_step(self._missing_count(fix))):
             yield replace(fix, steps=(*fix.steps, strategy))
+        if fix.steps[0].kind is FixKind.ROLLOUT and (strategy := self._no_surge_step(self._unavailable_count)):
+            # Replicas that are already unavailable use up maxUnavailable, so no old pod has stopped.
+            yield self._with_losses(replace(fix, steps=(replace(strategy, is_last_resort=True),)))
         session = self._trials.question.session
         if any(step.with_pod_count for step in fix.steps):
             yield from self._deeper_cuts(fix, max(self._replica_count or 0, unscheduled_count))
@@ -228,7 +231,11 @@ class WorkloadTrial:
 
     def _missing_count(self, fix: CandidateFix) -> int:
         """Return how many replicas a last resort must expect to be unavailable before its rollout starts."""
-        return max(0, (self._replica_count or 0) - self._running_count) if fix.steps[0].is_last_resort else 0
+        return self._unavailable_count if fix.steps[0].is_last_resort else 0
+
+    @property
+    def _unavailable_count(self) -> int:
+        return max(0, (self._replica_count or 0) - self._running_count)
 
     def _no_surge_step(self, missing_count: int = 0) -> CandidateStep | None:
         """Return the step that lets a Deployment stop an old pod first, which frees capacity for the new pod.
@@ -243,7 +250,9 @@ class WorkloadTrial:
         if max_unavailable > missing_count:
             return None
         unavailable = missing_count + 1
-        note = f"During rollouts, {unavailable} of {replicas} replicas {'are' if missing_count else 'is'} down."
+        note = f"During rollouts, 1 of {replicas} replicas is down."
+        if missing_count:
+            note = f"Restore the strategy afterward, or later rollouts can stop {unavailable} of {replicas} replicas."
         return CandidateStep(
             FixKind.ROLLOUT,
             f"Set maxSurge: 0 and maxUnavailable: {unavailable}",

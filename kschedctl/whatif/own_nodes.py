@@ -32,7 +32,7 @@ from kschedctl.objects.selectors import (
     required_node_affinity,
 )
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.objects.taint_roles import is_control_plane, is_status_taint, is_system_taint
+from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_control_plane, is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH, OS
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -202,6 +202,8 @@ def spared_control_plane(demands: NodeDemands, nodes: Sequence[Node]) -> frozens
 
 def _asks_for_special_label(requirement: Requirement, node: Node) -> bool:
     value = node.metadata.labels.get(requirement.key)
+    if requirement.key in CONTROL_PLANE_ROLES and value is not None:  # Distributions differ in that label's value.
+        return not requirement.accepts(None)
     is_common = requirement.key.endswith(("/zone", "/region")) or (requirement.key, value) in _COMMON_LABELS
     return not is_common and requirement.accepts(value) and not requirement.accepts(None)
 

@@ -120,3 +120,36 @@ def test_agent_without_a_say_is_not_named(objects):
 
     assert screen.exit_code == 1
     assert "toolkit" not in screen.text
+
+
+@pytest.mark.parametrize(("other_node", "has_priority"), [("a2", True), (None, False)], ids=["replicated", "single"])
+def test_priority_does_not_lead_if_it_stops_the_only_replica_of_a_victim(other_node, has_priority):
+    victim = app("web", *filter(None, ["a1", other_node]), cpu=3500)
+    nodes = [m.node("a1"), m.node("a2", cpu=16000)]
+    release = write_objects("release.json", [m.workload("DaemonSet", "agent", m.pod_spec(900))])
+
+    screen = screen_of(f"explain {release}", [*nodes, *victim])
+
+    assert ("priority" in (screen.first_fix.kinds if screen.first_fix else [])) == has_priority
+
+
+@pytest.mark.parametrize(("selected", "value"), [("", "true"), ("true", "")])
+def test_selector_of_a_role_gets_the_value_of_its_label(selected, value):
+    role = "node-role.kubernetes.io/control-plane"
+    nodes = [m.node("a1"), labeled(m.node("cp1"), {role: value})]
+
+    fix = screen_of("explain", [*nodes, *app("web", "", pod={"nodeSelector": {role: selected}})]).first_fix
+
+    assert [operation["value"] for operation in fix.changes[0].patch] == [value]
+
+
+def test_new_container_gets_its_limits_before_it_is_removed():
+    spec = m.pod_spec(100)
+    spec["containers"][0]["resources"]["limits"] = {"cpu": "1"}
+    cluster = [m.node("a1"), m.quota({"limits.cpu": "10"}), *running(m.deployment("web", 1, spec), "a1")]
+    edited = m.deployment("web", 1, spec | {"initContainers": [{"name": "setup", "image": "setup"}]})
+
+    screen = screen_of(f"gate -f {write_objects('release.json', [edited])}", cluster)
+
+    assert screen.first_fix is None
+    assert [bool(step.proof) for step in screen.diagnostic.steps] == [False, True]

@@ -128,3 +128,14 @@ def test_cause_is_that_of_the_new_template_and_not_of_the_old_pending_pod(zone, 
 
     texts = [entry["cause"]["text"] for entry in report["blocked"]]
     assert [name for text in texts for name in ("north", "south") if name in text] == values
+
+
+def test_corrected_anti_affinity_gets_a_step_that_stops_the_old_pod():
+    term = {"labelSelector": m.selector("web"), "topologyKey": m.ZONE}
+    one_per_zone = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    old = running(m.deployment("web", 2, in_zone("east", affinity=one_per_zone)), "a1", "")
+    case = Case("gate", [*NODES, *old], [m.deployment("web", 2, in_zone("east"))])
+
+    fix = next(fix for fix in case.run().report["fixes"] if fix["kinds"] == ["rollout"])
+
+    assert with_fix(case, fix)["passed"]

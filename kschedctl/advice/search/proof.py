@@ -24,6 +24,7 @@ from kschedctl.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
 from kschedctl.causes.steps.candidate_fix import placed_on
 from kschedctl.causes.steps.kinds import FixKind, FixScope, Proof, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
+from kschedctl.objects.loss import LossKind
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.workloads.workload import WorkloadKey
@@ -226,6 +227,7 @@ def with_losses(fix: Fix) -> Fix:
     for step in fix.steps:
         victims = () if steps else fix.verification.victims
         losses = step.losses | added_losses(steps, step.changes, fix.definitions, victims)
-        risk = Risk.DISRUPTIVE if any(loss.destroys_data for loss in losses) else step.risk
+        stops_victims = step.kind is FixKind.PRIORITY and any(loss.kind is LossKind.OUTAGE for loss in losses)
+        risk = Risk.DISRUPTIVE if stops_victims or any(loss.destroys_data for loss in losses) else step.risk
         steps.append(replace(step, losses=losses, risk=risk))
     return replace(fix, steps=tuple(steps))

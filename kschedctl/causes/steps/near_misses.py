@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from kschedctl.causes.steps.suspect import Suspect, SuspectField, Tokens, field_label
+from kschedctl.causes.steps.suspect import Suspect, SuspectField, Tokens, field_label, value_text
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
 from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
@@ -237,8 +237,8 @@ class _TypoFinder(Struct, frozen=True):
                 operations = (remove_op(*path, key), add_op(value, *path, corrected_key))
                 evidence = SuspectField(self.owner, pointer(*path, key), section, now=key, before=corrected_key)
                 yield Suspect(f"Change {section} key {key} to {corrected_key}", (evidence,), operations)
-            elif corrected_value := closest_value(value, known_labels.get(key, ())):
-                text = f"Change {section} {key} from {value} to {corrected_value}"
+            elif (corrected_value := closest_value(value, known_labels.get(key, ()))) is not None:
+                text = f"Change {section} {key} from {value_text(value)} to {value_text(corrected_value)}"
                 yield self._correction(text, (*path, key), value, corrected_value)
 
     def _check_resources(self, resources: Struct, path: Tokens) -> Iterator[Suspect]:
@@ -324,6 +324,8 @@ def closest_value(value: str, known: Collection[str]) -> str | None:
         return None
     if (architecture := _GO_ARCHITECTURES.get(value)) in known:
         return architecture
+    if len(known) == 1 and {value, *known} == {"", "true"}:  # Both say only that a label is present.
+        return next(iter(known))
     equivalents = [
         known_name
         for known_name in known
