@@ -180,9 +180,20 @@ def test_drain_names_the_state_of_a_protected_pod(state):
     assert (f"not ready ({state})," if state else "not ready,") in entry["cause"]["text"]
 
 
+@pytest.mark.parametrize("command", ["drain a1 --force", "simulate --drain a1"])
 @pytest.mark.parametrize(("min_available", "is_doubted"), [(1, True), (0, False)])
-def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(min_available, is_doubted):
+def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(command, min_available, is_doubted):
     *others, new_pod = rollout(0)
     cluster = [*others, patched(new_pod, spec={"nodeName": "b1"}), m.pdb("web", minAvailable=min_available)]
-    caveats = Case("drain a1 --force", cluster).report()["cluster"]["caveats"]
+    caveats = Case(command, cluster).report()["cluster"]["caveats"]
     assert ("workload-waiting" in [caveat["code"] for caveat in caveats]) == is_doubted
+
+
+@pytest.mark.parametrize(("policy", "is_doubted"), [("IfHealthyBudget", True), ("AlwaysAllow", False)])
+def test_pdb_that_lets_unready_pods_go_does_not_count_on_them(policy, is_doubted):
+    web, replica_set = s.deployment("web", 2)
+    pods = [s.pod(f"web-{node}", replica_set, node, age=0, ready=False) for node in ("a1", "b1")]
+    budget = m.pdb("web", minAvailable=1, unhealthyPodEvictionPolicy=policy)
+    cluster = [*s.BASE, web, replica_set, *pods, budget]
+    report = Case("drain a1 --force --no-fixes", cluster).report()
+    assert report["verdict"] == ("unknown" if is_doubted else "yes")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
 
 from kschedctl.findings.checks.recorded_failures import (
     RECORDED_CREATE_FAILURE,
@@ -25,6 +27,7 @@ from kschedctl.simulation.records import MAX_AGE, Records, created_after, loaded
 from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.missing_pods import Shortfall, lacks_ready_pods
 from kschedctl.whatif.unstarted_pods import (
     doubts_about_present,
@@ -124,19 +127,32 @@ def _is_released_and_slow(key: WorkloadKey, pod: Pod, result: SimulationResult) 
 @runs_on(DrainedNodes)
 def budgets_with_unproven_revisions(drained: DrainedNodes) -> Iterator[Finding]:
     """Doubt the evictions for which a PDB has counted on the pods of an unproven revision."""
-    result = drained.result
-    evicted = {pod.workload for pod in result.pods if pod.wave}
+    return _unproven_budgets(drained.result, {pod.workload for pod in drained.result.pods if pod.wave})
+
+
+@runs_on(SettledCluster)
+def budgets_of_simulated_drains(settled: SettledCluster) -> Iterator[Finding]:
+    """Do the same for a drain that is simulated as a change."""
+    result = settled.result
+    if any(isinstance(change, DrainNodes) for change in result.spec.changes):
+        yield from _unproven_budgets(result, {pod.workload for pod in result.tasks if pod.running_on})
+
+
+def _unproven_budgets(result: SimulationResult, evicted: Container[WorkloadKey]) -> Iterator[Finding]:
     for key, pod in _unproven_pods(result).items():
         pdbs = DisruptionBudgets(result.api_state).all if key in evicted else []
-        if any(pdb.selects(pod) and not _has_spare_ready_pod(pdb, result) for pdb in pdbs):
-            yield _unproven_finding(key, pod)
+        if pdb := next((pdb for pdb in pdbs if pdb.selects(pod) and _needs_unready_pod(pdb, result)), None):
+            evidence = [f"Pod {pod.name} runs, but until it is ready, PDB {pdb.name} blocks the drain."]
+            yield replace(_unproven_finding(key, pod), evidence=evidence)
 
 
-def _has_spare_ready_pod(pdb: PdbState, result: SimulationResult) -> bool:
-    """Return whether the pods that are ready in the input let a PDB allow one eviction at a time."""
+def _needs_unready_pod(pdb: PdbState, result: SimulationResult) -> bool:
+    """Return whether the pods that are ready in the input are too few for a PDB to allow one eviction at a time."""
     pods = result.api_state.original.pods_in(pdb.source.namespace)
     ready_pods = [pod for pod in pods if pdb.selects(pod) and is_ready(pod) and not pod.is_terminating]
-    return len(ready_pods) > pdb.desired_healthy
+    if not ready_pods and pdb.source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow":
+        return False
+    return len(ready_pods) <= pdb.desired_healthy
 
 
 def _unproven_pods(result: SimulationResult) -> dict[WorkloadKey, Pod]:
