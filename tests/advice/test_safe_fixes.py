@@ -413,7 +413,7 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
             m.pod_spec(100, **ZONE_APART),
             "zone for each pending pod",
         ),
-        ([m.node("a")], m.pod_spec(90_000), "add nodes with more than 90 cpu"),
+        ([m.node("a")], m.pod_spec(90_000), "add nodes with at least 90 cpu free"),
         ([with_gpu(m.node("a")), *deployed("db", 4000, "a")], m.pod_spec(100), " 100m cpu "),
     ],
 )

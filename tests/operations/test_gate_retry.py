@@ -4,6 +4,7 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support import recorded_states as s
 from tests.support.cases import Case, gate, job, patched, with_fix
 from tests.support.check_clusters import app, running
 
@@ -139,3 +140,15 @@ def test_corrected_anti_affinity_gets_a_step_that_stops_the_old_pod():
     fix = next(fix for fix in case.run().report["fixes"] if fix["kinds"] == ["rollout"])
 
     assert with_fix(case, fix)["passed"]
+
+
+def test_refusal_that_is_not_simulated_gets_the_step_of_explain():
+    message = "insufficient quota to match these scopes: [{PriorityClass In [system-node-critical]}]"
+    spec = s.SPEC | {"priorityClassName": "system-node-critical"}
+    cluster = [*s.BASE, *s.deployment("web", 2, spec, failure=message)]
+
+    (entry,) = Case("explain", cluster).run().report["blocked"]
+    findings = Case("gate", cluster, [m.deployment("web", 2, spec)]).run().report["findings"]
+
+    finding = next(finding for finding in findings if finding["code"] == "recorded-create-failure")
+    assert finding["commands"] == entry["cause"]["commands"] != []

@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_webhook_lifted
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if, unknown_if
@@ -279,8 +281,9 @@ def _pod_findings(
                 failures_by_webhook.setdefault(webhook_name, []).append((contradiction, workload))
             elif record not in reported_records:
                 reported_records.add(record)
-                check = _CHECK_BY_STAGE[contradiction.stage]
-                yield _ended_by_defaults(contradiction, pod, session) or _finding(check, contradiction)
+                finding = _finding(_CHECK_BY_STAGE[contradiction.stage], contradiction)
+                finding = _with_refusal_words(finding, contradiction, pod) if is_refusal else finding
+                yield _ended_by_defaults(contradiction, pod, session) or finding
     for webhook_name, failures in failures_by_webhook.items():
         yield from _binding_findings(webhook_name, failures, cluster.session, session, manifests)
 
@@ -454,11 +457,6 @@ def _step_and_commands(check: CheckDefinition, contradiction: Contradiction, kno
     """Choose the advice. A failure to start that has no known step sends the user to the pod's Events."""
     record = contradiction.record
     scope = contradiction.scope
-    if scope.kind in ("Namespace", "Webhook"):  # only a webhook that cannot be called has such a scope
-        from kschedctl.admission.refusal_wording import refusal_wording
-
-        wording = refusal_wording(record.message, record.subject.namespace)
-        return wording.advice, list(wording.commands)
     if known_step or check is not RECORDED_START_FAILURE:
         return known_step, []
     commands = [kubectl_on("describe", record.subject)]
@@ -466,6 +464,21 @@ def _step_and_commands(check: CheckDefinition, contradiction: Contradiction, kno
         step = f"Check that pod's Events and the kubelet on {scope.name}. If the node is broken, repair or remove it"
         return step, commands
     return "", commands
+
+
+def _with_refusal_words(finding: Finding, contradiction: Contradiction, pod: Pod) -> Finding:
+    """Give the cause and the step that `explain` gives for the same record, if its message is of a known kind."""
+    from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
+
+    record = contradiction.record
+    wording = refusal_wording(record.message, record.subject.namespace, pod.spec.priority_class_name)
+    if not wording.advice:
+        return finding
+    is_own = contradiction.scope.kind not in ("Namespace", "Webhook")  # The clause for those has the cause.
+    evidence = [as_sentence(wording.reason)] if is_own else []
+    return replace(
+        finding, evidence=[*evidence, *finding.evidence], next_step=wording.advice, commands=list(wording.commands)
+    )
 
 
 def _finding(
