@@ -194,6 +194,6 @@ def test_pdb_that_lets_unready_pods_go_does_not_count_on_them(policy, is_doubted
     web, replica_set = s.deployment("web", 2)
     pods = [s.pod(f"web-{node}", replica_set, node, age=0, ready=False) for node in ("a1", "b1")]
     budget = m.pdb("web", minAvailable=1, unhealthyPodEvictionPolicy=policy)
-    cluster = [*s.BASE, web, replica_set, *pods, budget]
+    cluster = [*BASE, web, replica_set, *pods, budget]
     report = Case("drain a1 --force --no-fixes", cluster).report()
     assert report["verdict"] == ("unknown" if is_doubted else "yes")
