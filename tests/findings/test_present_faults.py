@@ -193,6 +193,7 @@ def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(command, min_a
 def test_pdb_that_lets_unready_pods_go_does_not_count_on_them(policy, is_doubted):
     web, replica_set = s.deployment("web", 2)
     pods = [s.pod(f"web-{node}", replica_set, node, age=0, ready=False) for node in ("a1", "b1")]
+    pods = [labeled(pod, {"pod-template-hash": "abc"}) for pod in pods]
     budget = m.pdb("web", minAvailable=1, unhealthyPodEvictionPolicy=policy)
     cluster = [*BASE, web, replica_set, *pods, budget]
     report = Case("drain a1 --force --no-fixes", cluster).report()
