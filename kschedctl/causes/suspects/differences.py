@@ -42,6 +42,8 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.workloads import WorkloadKey
 
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
+_ACCOUNT: Final = "serviceAccountName"
+"""Removing it has no effect, because the API server refills it from its deprecated alias."""
 _MISTAKEN_GROWTH: Final = 100
 """An amount that grows by this factor or more is taken for a mistake."""
 
@@ -67,7 +69,7 @@ def undone_differences(
         document: The whole object as the user wrote it. The patches apply to this document.
         is_exact: Whether both versions record the same fields. See `field_differences`.
     """
-    differences = map(_with_default_account, field_differences(old, new, (), is_exact))
+    differences = field_differences(old, new, (), is_exact)
     groups = group_pairs((_group_key(difference), difference) for difference in differences)
     suspects = []
     for group in groups.values():
@@ -89,12 +91,6 @@ def undone_differences(
             suspect = replace(suspect, kind=FixKind.WORKAROUND, note=FixKind.UNDO.consequence)
         suspects.append(suspect)
     return suspects
-
-
-def _with_default_account(difference: FieldDifference) -> FieldDifference:
-    """A removed serviceAccountName returns from its deprecated alias in the live object, so name the default."""
-    is_added_account = difference.path[-1] == "serviceAccountName" and difference.old is None
-    return difference._replace(old="default") if is_added_account else difference
 
 
 def _adds_container(difference: FieldDifference) -> bool:
@@ -187,7 +183,7 @@ def _is_plausible(value: str, is_known: Callable[[str], bool]) -> bool:
 def _undo_operation(difference: FieldDifference, document: Any) -> Operation:
     path, old, new = difference
     if old is None:
-        return remove_op(*path)
+        return replace_op("default", *path) if path[-1] == _ACCOUNT else remove_op(*path)
     return add_with_parents(document, old, *path) if new is None else replace_op(old, *path)
 
 
@@ -248,6 +244,8 @@ def _difference_label(difference: FieldDifference) -> str:
 def _removal_text(addition: FieldDifference, label: str) -> str:
     """Return the instruction that removes an added value, such as `Remove proxy from containers`."""
     added = addition.new
+    if label == _ACCOUNT:
+        return f"Set {label} to default"
     if label == "volumes":
         label = "volumes and volumeMounts"
     if added and is_named_list(added):
