@@ -149,7 +149,8 @@ def _missing_class(refusal: Refusal) -> Wording:
 
 def _missing_account(refusal: Refusal) -> Wording:
     is_absent = refusal.first.is_certain and refusal.first.is_absent
-    return Wording(uses_missing(refusal.subjects, refusal.culprit) if is_absent else refusal.errors)
+    reason = uses_missing(refusal.subjects, refusal.culprit) if is_absent else refusal.errors
+    return Wording(reason, (as_sentence(refusal.first.origin),) if refusal.first.origin else ())
 
 
 def _pod_security(refusal: Refusal) -> Wording:

@@ -46,7 +46,9 @@ def test_pruned_object_blocks_only_while_a_workload_needs_it(gate, kind, is_in_r
     assert gate(cluster, [*kept, needed], kept) == (1, {code})
     assert gate(cluster, [*kept, needed], [*kept, needed]) == PASSES
     assert gate(cluster, [manifest, needed], []) == PASSES
-    assert gate(cluster, [manifest, needed], [m.deployment("web", 1, SPEC)]) == PASSES
+    # The live Deployment keeps a serviceAccountName that is only omitted.
+    independent = m.deployment("web", 1, SPEC | {"serviceAccountName": "", "serviceAccount": ""})
+    assert gate(cluster, [manifest, needed], [independent]) == PASSES
 
 
 def test_pvc_may_be_kept_or_unused(gate):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.admission.validation.field import Field
@@ -13,6 +14,8 @@ from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
+
+_INHERITED: Final = "the live serviceAccountName stays if a manifest only omits it, so set it to default"
 
 
 class ServiceAccountAdmission(AdmissionPlugin):
@@ -27,9 +30,13 @@ class ServiceAccountAdmission(AdmissionPlugin):
         spec = request.pod.spec
         field = "serviceAccountName"
         name = spec.service_account_name
-        if not name and isinstance(spec, ManifestPodSpec):
-            field = "serviceAccount"
-            name = Field("", spec.written)["spec"][field].text
+        is_inherited = False
+        if isinstance(spec, ManifestPodSpec):
+            written = Field("", spec.written)["spec"]
+            is_inherited = bool(name) and not written[field].text
+            if not name:
+                field = "serviceAccount"
+                name = written[field].text
         if request.is_answered or not name:
             return
         if missing := find_missing(self.state, request, f"ServiceAccount/{name}"):
@@ -42,5 +49,6 @@ class ServiceAccountAdmission(AdmissionPlugin):
                 settings=(Setting(path=f"/spec/{field}"),),
                 is_certain=missing.is_certain,
                 is_absent=missing.is_absent,
+                origin=_INHERITED if is_inherited else "",
                 next_step=missing.next_step(key, request.workload),
             )
