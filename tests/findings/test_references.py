@@ -196,7 +196,8 @@ def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
 def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]
     assert strict_outcome(cluster, [m.deployment("web", 2, NEEDS[kind]), named(kind)], command=command)[1] == set()
-    assert strict_outcome(cluster, [m.deployment("web", 2, SPEC)], command=command)[1] == set()
+    independent = m.deployment("web", 2, SPEC | {"serviceAccountName": "", "serviceAccount": ""})
+    assert strict_outcome(cluster, [independent], command=command)[1] == set()
 
 
 @pytest.mark.slow
