@@ -130,19 +130,14 @@ class _Drawbacks(NamedTuple):
     """What counts against a fix, the gravest first. Fixes are sorted by these."""
 
     is_disruptive: bool
-    deletes_data: bool
-    blocked_workloads: int
     has_side_effect: bool
     leaves_mistake: bool
     has_avoidable_loss: bool
     leaves_blamed_setting: bool
     leaves_limit: bool
-    preempts: bool
     has_loss: bool
     cost: float
     lacks_evidence: bool
-    depends_on_order: bool
-    edit_count: int
 
 
 def _drawbacks(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> _Drawbacks:
@@ -150,19 +145,14 @@ def _drawbacks(fix: Fix, *, blames_setting: bool, has_safe_fix: bool) -> _Drawba
     undoes_slip = first.kind is FixKind.UNDO and (fix.is_from_cause or _only_restores_lowered_requests(fix))
     return _Drawbacks(
         is_disruptive=fix.risk is Risk.DISRUPTIVE,
-        deletes_data=FixKind.DATA_LOSS in fix.kinds,
-        blocked_workloads=len(fix.remaining),
         has_side_effect=gives_way(fix.steps) and first.kind is not FixKind.EDIT,
         leaves_mistake=not (first.kind in MISTAKE_KINDS or undoes_slip),
         has_avoidable_loss=has_safe_fix and bool(first.losses),
         leaves_blamed_setting=blames_setting and _only_finds_room(fix),
         leaves_limit=first.kind not in _LIFTING_KINDS,
-        preempts=first.kind is FixKind.PRIORITY,
         has_loss=bool(first.losses),
         cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
         lacks_evidence=not first.evidence,
-        depends_on_order=fix.depends_on_order,
-        edit_count=len(fix.steps) if first.kind is FixKind.EDIT else 0,
     )
 
 

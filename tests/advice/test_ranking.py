@@ -1,0 +1,34 @@
+"""The keys of the ranking that only decide between otherwise similar fixes."""
+
+import pytest
+
+from kschedctl.advice.fix import Fix, FixReach
+from kschedctl.advice.search.ranking import ranked
+from kschedctl.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.causes.steps.candidate_fix import placed_on
+from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.steps.suspect import SuspectField
+from kschedctl.objects.loss import ChangeLoss, LossKind
+from kschedctl.workloads import WorkloadKey
+
+OUTAGE = frozenset({ChangeLoss(LossKind.OUTAGE, "shop/web")})
+EVIDENCE = (SuspectField(WorkloadKey("Deployment", "shop", "web"), "/spec/template/spec/nodeSelector/pool"),)
+
+
+def fix(text, cost=1.0, **fields):
+    return Fix((ChangeStep(FixKind.SETTING, text, **fields),), cost, placed_on(["a1"]), reach=FixReach.QUESTION)
+
+
+@pytest.mark.parametrize(
+    ("better", "worse"),
+    [
+        (fix("Edit", cost=2.0), fix("Restart", losses=OUTAGE)),
+        (fix("Correct", evidence=EVIDENCE), fix("Guess")),
+    ],
+    ids=["costlier without an outage", "with evidence"],
+)
+def test_better_fix_leads_whatever_the_order_of_finding(better, worse):
+    for fixes in ([better, worse], [worse, better]):
+        assert ranked(fixes, (), DEFAULT_LIMITS, COSTS)[0] is better
