@@ -26,7 +26,8 @@ from kschedctl.causes.steps.kinds import FixKind, FixScope, Proof, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 from kschedctl.objects.loss import LossKind
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, Cordon
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.workload import WorkloadKey
 
 _Report = TypeVar("_Report", bound=Struct)
@@ -97,7 +98,7 @@ class Judge:
         first = draft.steps[0]
         priced_kind = FixKind.REVERT if draft.corrects_slip and first.kind is FixKind.UNDO else first.kind
         fix = replace(fix, cost=self._costs[priced_kind], is_from_cause=draft.corrects_slip)
-        if first.kind is FixKind.UNCORDON:  # `uncordon_steps` proposes only drained nodes.
+        if first.kind is FixKind.UNCORDON and _opens_drained_nodes(first, self._question.definitions):
             fix = replace(fix, cost=fix.cost * DRAINED_COST_FACTOR)
         if first.origin is not None:
             fix = replace(fix, cost=first.origin.cost, is_from_cause=first.origin.is_from_cause)
@@ -169,6 +170,12 @@ def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
         remaining=fix.remaining | outcome.remaining,
         obstacle=outcome.obstacle,
     )
+
+
+def _opens_drained_nodes(step: ChangeStep, definitions: Definitions) -> bool:
+    """Return whether the nodes that a step uncordons run no pod that a drain would move."""
+    nodes = [change.nodes for change in step.changes if isinstance(change, Cordon)]
+    return all(is_daemon_set_pod(pod) or is_static_pod(pod) for pod in definitions.cluster.pods_on(nodes))
 
 
 def in_scenario(fixes: Iterable[Fix], name: str | None) -> list[Fix]:
