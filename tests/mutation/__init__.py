@@ -1,3 +1,12 @@
 """Seeds random one-line faults, and counts those that the default test run catches."""
 
-PACKAGES = ("kschedctl/whatif", "kschedctl/findings", "commands")
+PACKAGES = (
+    "commands",
+    "kschedctl/advice",
+    "kschedctl/autoscaling",
+    "kschedctl/causes",
+    "kschedctl/findings",
+    "kschedctl/operations",
+    "kschedctl/simulation",
+    "kschedctl/whatif",
+)
