@@ -90,11 +90,13 @@ def update_problems(
         document: The manifest as written, to compare the fields that are not read.
     """
     old_fields = _immutable_fields(old_object, is_complete=is_complete)
-    changes = {
+    changes: dict[str, object] = {
         path: new_value
         for path, new_value in _immutable_fields(new_object, is_complete=False).items()
         if new_value is not None and old_fields.get(path) not in (None, new_value)
     }
+    if _returns_to_beta_label(old_object, new_object):
+        changes[_VOLUME_AFFINITY] = None
     if gates and gates.mutable_volume_affinity:
         changes.pop(_VOLUME_AFFINITY, None)
     paths = _changed_unread_fields(old_object, new_object, document or {}, is_complete=is_complete)
@@ -312,6 +314,18 @@ def _comparable_affinity(volume: PersistentVolume) -> list[object] | None:
         rules = [replace(rule, key=_LABEL_SUCCESSORS.get(rule.key, rule.key)) for rule in term.match_expressions]
         terms.append((rules, term.match_fields))
     return terms
+
+
+def _returns_to_beta_label(old: TopLevel, new: TopLevel) -> bool:
+    key_pairs = zip(_affinity_keys(old), _affinity_keys(new), strict=False)
+    return any(_LABEL_SUCCESSORS.get(new_key) == old_key for old_key, new_key in key_pairs)
+
+
+def _affinity_keys(obj: TopLevel) -> list[str]:
+    affinity = obj.spec.node_affinity if isinstance(obj, PersistentVolume) else None
+    if affinity is None or affinity.required is None:
+        return []
+    return [rule.key for term in affinity.required.node_selector_terms for rule in term.match_expressions]
 
 
 def _comparable_claim_template(claim: PersistentVolumeClaim) -> object:

@@ -44,6 +44,13 @@ def test_update_cannot_move_a_persistent_volume(edited, is_rejected):
     assert result.exit_code == is_rejected
 
 
+def test_update_cannot_return_to_a_beta_label():
+    result = cli.ask_json("gate --no-fixes", [m.node("a1"), volume(m.ZONE)], [volume(BETA_ZONE)])
+
+    assert "apply-rejected" in {finding["code"] for finding in result.report["findings"]}
+    assert result.exit_code == 1
+
+
 def web(**fields):
     return m.deployment("web", 1, m.pod_spec(100, **fields))
 
