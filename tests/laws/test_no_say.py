@@ -85,7 +85,7 @@ def test_addition_keeps_the_screen_of_a_generated_cluster(trial, name, addition)
 def test_tested_fix_removes_the_obstacle_for_every_command(problem):
     simulation = show(f"simulate -c after.json {problem.options} --save-fix fix.yaml")
     if not Path("fix.yaml").exists() or (fix := simulation.answers[0].fixes[0]).proof != "passes":
-        return
+        pytest.skip("this problem has no tested fix")
     workload = fix.helps[0]
     name = f"{workload.kind.lower()}/{workload.name} -n {workload.namespace}"
     options = f"-c after.json {problem.options} --changes fix.yaml --no-fixes"
