@@ -75,7 +75,18 @@ class KubectlStyleCommand(TyperCommand):
             from .name_completion import add_name_completion
 
             add_name_completion(self.params)
-        return super().parse_args(ctx, self.normalize_args(ctx, args))
+        ctx.allow_extra_args = True  # the parser's own error has no hint
+        extra_arguments = super().parse_args(ctx, self.normalize_args(ctx, args))
+        if extra_arguments and not ctx.resilient_parsing:
+            raise self._extra_argument_error(ctx, extra_arguments[0])
+        return extra_arguments
+
+    def _extra_argument_error(self, ctx: Context, argument: str) -> UsageError:
+        if any("--selector" in param.opts for param in self.params):
+            hint = "Select the workloads with -n NAMESPACE or -l SELECTOR."
+        else:
+            hint = f"For example: {_first_example(self, ctx)}"
+        return UsageError(f"unexpected argument {argument!r}", hint=hint)
 
     def invoke(self, ctx: Context) -> Any:
         """Check the output files, derive the default for `-n` from other options, and run the command."""
@@ -148,6 +159,11 @@ class KubectlStyleCommand(TyperCommand):
         ]
 
 
+def _first_example(command: Command, ctx: Context) -> str:
+    first_line = (command.epilog or "").strip().partition("\n")[0]
+    return first_line.replace(PROGRAM, ctx.find_root().command_path, 1)
+
+
 def _write_examples(examples: Sequence[str], ctx: Context, formatter: HelpFormatter) -> None:
     """Write examples without wrapping, so that they can be pasted."""
     if examples:
@@ -167,7 +183,7 @@ def _help_heading(param: Parameter) -> str:
 class KubectlStyleGroup(TyperGroup):
     """A command with subcommands. `sections` groups their names under headings in the help."""
 
-    equivalents: Mapping[str, str] = {}
+    equivalents: Mapping[str, Sequence[str]] = {}
     """What to suggest for a word that is no command and no typo of one."""
     sections: Mapping[str, Iterable[str]] = {}
 
@@ -189,8 +205,7 @@ class KubectlStyleGroup(TyperGroup):
 
     def _missing_command_error(self, ctx: Context) -> UsageError:
         command_names = self.list_commands(ctx)
-        examples = self.commands[command_names[0]].epilog or f"{ctx.command_path} {command_names[0]}"
-        example = examples.strip().splitlines()[0].replace(PROGRAM, ctx.find_root().command_path, 1)
+        example = _first_example(self.commands[command_names[0]], ctx)
         return UsageError(
             f"{ctx.info_name} requires one of the commands {', '.join(command_names)}", hint=f"For example: {example}"
         )
@@ -202,8 +217,12 @@ class KubectlStyleGroup(TyperGroup):
         if command_name in command_names or command_name.startswith("-") or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
         if command_name in self.equivalents:
-            raise UnknownCommand(command_name, [f"{ctx.command_path} {self.equivalents[command_name]}"], ctx)
-        raise UnknownCommand(command_name, get_close_matches(command_name, command_names), ctx)
+            lines = [f"{ctx.command_path} {line}" for line in self.equivalents[command_name]]
+            raise UnknownCommand(command_name, lines, ctx)
+        similar_names = get_close_matches(command_name, command_names)
+        if ctx.parent is not None and not similar_names:
+            raise self._missing_command_error(ctx)
+        raise UnknownCommand(command_name, similar_names, ctx)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the subcommands without truncating their summaries."""

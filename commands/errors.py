@@ -14,7 +14,7 @@ from kschedctl.errors import KschedError, PluginError, problems_of
 from kschedctl.sources.atomic_write import replace_together
 
 from .messages import print_stderr
-from .option_hints import option_hint
+from .usage_hints import option_hints
 
 
 class ExitCode(IntEnum):
@@ -80,8 +80,9 @@ def _report_usage(error: typer.TyperException) -> None:
     error_text = error.message if suggested_names else " ".join(error.format_message().split())
     print_stderr(error_text[:1].lower() + error_text[1:].removesuffix("."), "error")
     context = getattr(error, "ctx", None)
-    if context and (hint := option_hint(context.command.name, getattr(error, "option_name", ""))):
-        print_stderr(hint, "hint")
+    if context and (flag := getattr(error, "option_name", "")) and hasattr(error, "possibilities"):
+        for hint in option_hints(context, flag):
+            print_stderr(hint, "hint")
     elif suggested_names:
         print_stderr(f"did you mean {' or '.join(suggested_names)}?", "hint")
     if context is not None:

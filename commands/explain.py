@@ -136,7 +136,7 @@ def explain(
 
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error. With --strict-caveats, an
     uncertain result also gives 2. For a workload, the code includes one more replica. For a manifest, it is about the
-    first replica, and others that do not fit make the result uncertain.
+    first replica, and others that do not fit make the result uncertain. -o name prints each pod's node, or <none>.
     """
     from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
     from kschedctl.operations.explain.api import explain_request

@@ -22,6 +22,7 @@ from .errors import ExitCode, run_guarded
 from .lazy_group import LazyGroup
 from .messages import print_stderr
 from .streams import configure_streams
+from .usage_hints import COMMAND_EQUIVALENTS
 
 COMMAND_SUMMARIES: Final = {
     "explain": "Show where a pod would run, or why it is unschedulable.",
@@ -49,19 +50,6 @@ _COMMAND_SECTIONS: Final = {
     "Other commands": ("render", "view", "mcp", "completion"),
     "Scheduler research commands": ("compare", "config", "conformance"),
 }
-_EQUIVALENTS: Final = {
-    "version": "--version",
-    "help": "--help",
-    "why": "explain",
-    "describe": "explain",
-    "get": "explain",
-    "top": "capacity",
-    "scale": "simulate --scale",
-    "apply": "simulate -f",
-    "cordon": "simulate --cordon",
-    "delete": "simulate --delete",
-}
-"""What to suggest for the words that users know from kubectl and similar tools."""
 _EPILOG: Final = """
 kschedctl explain deploy/web -n shop
 kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80%
@@ -100,7 +88,7 @@ def root_command() -> LazyGroup:
     assert isinstance(root_group, LazyGroup)
     root_group.summaries = COMMAND_SUMMARIES
     root_group.sections = _COMMAND_SECTIONS
-    root_group.equivalents = _EQUIVALENTS
+    root_group.equivalents = COMMAND_EQUIVALENTS
     return root_group
 
 

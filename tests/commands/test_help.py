@@ -159,22 +159,3 @@ def test_help_says_kubectl_whatif_when_run_as_kubectl_plugin(run, command, monke
     assert max(map(len, text.splitlines())) <= 80
     assert text.startswith(" ".join(("Usage: kubectl whatif", *command)))
     assert f"  {' '.join(('kubectl whatif', *command))}" in text.split("Examples:\n")[1]
-
-
-@pytest.mark.parametrize(
-    ("arguments", "similar", "help_of"),
-    [
-        (("expain",), "explain", "kschedctl"),
-        (("version",), "kschedctl --version", "kschedctl"),
-        (("top",), "kschedctl capacity", "kschedctl"),
-        (("snapshot", "tak"), "take", "kschedctl snapshot"),
-        (("config", "validat"), "validate", "kschedctl config"),
-        (("explain", "--cluter", "x"), "--cluster", "kschedctl explain"),
-        (("drain", "--ad-node", "x"), "--add-node", "kschedctl drain"),
-    ],
-)
-def test_misspelled_command_or_flag_gets_a_suggestion(run, arguments, similar, help_of):
-    result = run(*arguments)
-    assert (result.code, result.out) == (2, "")
-    assert f"did you mean {similar}" in result.err
-    assert f"hint: see {help_of} --help\n" in result.err

@@ -43,7 +43,9 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
         matches = sorted(f"{obj.namespace}/{_format_reference(obj)}" for obj in same_name_objects)
         hint: str | None = f"Did you mean {join_with_or(matches[:_MAX_NAMES])}?"
     elif any(type(obj) is Node and name in (obj.name, "node", "nodes") for obj in objects):
-        hint = "To ask about a node, use explain node/NAME."
+        hint = "To ask about nodes, use explain nodes or explain node/NAME."
+    elif not prefix_parts and find_kind(name):
+        hint = f"To ask about one, use {name}/NAME. To ask about all that are stuck, run explain without an argument."
     else:
         names = [obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == pod_reference.namespace]
         hint = _similar_names_hint(name, names)

@@ -1,0 +1,103 @@
+"""What to use instead of a command or an option that does not exist."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Final
+
+from typer.core import TyperGroup, TyperOption
+
+if TYPE_CHECKING:
+    from typer._click import Command, Context
+
+_COMMANDS_BY_WORDS: Final = {
+    "version": ("--version",),
+    "help": ("--help",),
+    "why describe events pending": ("explain [TYPE/NAME]",),
+    "get list status": ("explain", "explain nodes"),
+    "top nodes usage": ("explain nodes", "capacity"),
+    "apply create run": ("simulate -f FILE",),
+    "diff": ("gate -f FILE", "snapshot diff OLD NEW"),
+    "validate lint": ("gate -f FILE", "check"),
+    "rollout restart": ("check -n NAMESPACE", "gate -f FILE"),
+    "scale": ("simulate --scale KIND/NAME=N",),
+    "autoscale": ("simulate --autoscale", "simulate --replicas max"),
+    "set patch edit": ("simulate --strategic-patch KIND/NAME=JSON", "simulate -f FILE"),
+    "delete": ("simulate --delete KIND/NAME", "simulate --remove-node NODE"),
+    "cordon": ("simulate --cordon NODE",),
+    "uncordon": ("simulate --uncordon NODE",),
+    "taint": ("simulate --taint 'NODE KEY=VALUE:EFFECT'",),
+    "label": ("simulate --label 'NODE KEY=VALUE'",),
+    "upgrade": ("drain POOL --replace",),
+}
+COMMAND_EQUIVALENTS: Final = {word: lines for words, lines in _COMMANDS_BY_WORDS.items() for word in words.split()}
+"""What to suggest for the words that users know from kubectl and similar tools."""
+_HINTS: Final = (
+    (
+        "snapshot take",
+        "-c --cluster -f --filename",
+        "To make a snapshot from files, run: kschedctl snapshot convert FILE -o OUTPUT",
+    ),
+    (
+        "gate",
+        "--headroom",
+        "To keep 20% of each pool free, use --max-utilization cpu=80%. A scenario's headroom is a cluster total.",
+    ),
+    (
+        "explain simulate capacity preempt gate plan",
+        "--requests --cpu --memory --image",
+        "Put the pod in a manifest and pass that file. To change a workload, use --strategic-patch KIND/NAME=JSON.",
+    ),
+    (
+        "explain simulate capacity check gate drain plan",
+        "--fail-node --lose-node --kill-node --delete-node",
+        "To simulate the loss of a node, use --remove-node NODE.",
+    ),
+    (
+        "explain",
+        "--field-selector --pending --all",
+        "Without arguments, explain lists all that is pending. For the pods of a node, use explain node/NAME.",
+    ),
+    (
+        "explain simulate capacity check",
+        "--watch -w",
+        "To repeat a check of the live cluster, use kschedctl check --listen PORT --interval DURATION.",
+    ),
+)
+"""The last words of some commands, flags that users expect there, and the advice."""
+_MIN_SIMILARITY: Final = 0.72
+"""Lower values pair unrelated words, such as `requests` and `quiet`."""
+
+
+def option_hints(context: Context, flag: str) -> Iterator[str]:
+    """Yield the advice for a flag that the context's command lacks."""
+    for commands, flags, hint in _HINTS:
+        if context.command.name in commands.split() and flag in flags.split():
+            yield hint
+            return
+    usage_by_name = {
+        name.lstrip("-"): f"{name} {option.metavar or ''}".strip()
+        for name, option in _options_of(context.command).items()
+        if name.startswith("--")
+    }
+    if names := get_close_matches(flag.lstrip("-"), usage_by_name, cutoff=_MIN_SIMILARITY):
+        yield f"did you mean {' or '.join(usage_by_name[name] for name in names)}?"
+    root = context.find_root()
+    if owners := [name for name, command in _subcommands(root.command, root) if flag in _options_of(command)]:
+        yield f"these commands have {flag}: {', '.join(owners)}"
+
+
+def _options_of(command: Command) -> dict[str, TyperOption]:
+    options = [param for param in command.params if isinstance(param, TyperOption) and not param.hidden]
+    return {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
+
+
+def _subcommands(group: Command, context: Context) -> Iterator[tuple[str, Command]]:
+    """Yield the commands below a group, at any depth, with their words."""
+    if not isinstance(group, TyperGroup):
+        return
+    for name in group.list_commands(context):
+        if command := group.get_command(context, name):
+            yield name, command
+            yield from ((f"{name} {words}", inner) for words, inner in _subcommands(command, context))
