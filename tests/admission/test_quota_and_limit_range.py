@@ -72,7 +72,7 @@ def code_and_text(result):
 _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @_BOTH
 @pytest.mark.parametrize(
     ("quota", "why"),
@@ -151,7 +151,7 @@ def test_preemption_works_in_namespace_with_resource_quota(run, effects):
     assert (code, "preempted by pod default/boss" in output) == (1, True)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("limits", "why"),
@@ -170,7 +170,6 @@ def test_limit_range_violation_is_reported(run, tmp_path, verb, limits, why):
     assert why in output
 
 
-@pytest.mark.slow
 def test_gate_fails_when_resource_quota_is_exhausted(run, tmp_path):
     code_and_text(run("simulate", *input_options([node("n1", cpu="9"), _quota(requests_cpu="2")], [_web(3, "i:1")])))
     code, reported = _gated(run, tmp_path)

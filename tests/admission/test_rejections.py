@@ -35,7 +35,7 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"])
 @pytest.mark.parametrize(
     ("live", "code"),
@@ -182,7 +182,7 @@ POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("template", "spec", "objects", "fails"),
     [
@@ -216,7 +216,7 @@ def test_replacement_pod_goes_through_admission_again(ask, template, spec, objec
         assert ask(f"{command} -c c.json", **files)[0] == fails, command
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", r.EVICTED_JOBS)
 def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     fields, fails = r.EVICTED_JOBS[case]
@@ -252,7 +252,7 @@ def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, exp
         assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == (limit < evicted)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["preempt m.json -c c.json", SIMULATE])
 @pytest.mark.parametrize("node", ["a1", "b1"], ids=["victim", "victim-of-a-replacement"])
 @pytest.mark.parametrize("limit", [0, 1])
@@ -278,7 +278,6 @@ def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command
     assert advice in step
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("classes", "deleted"), [([], False), (["kata"], False), (["gvisor"], True)])
 def test_deleted_runtime_class_is_a_caveat(ask, classes, deleted):
     spec = r.SPEC | {"runtimeClassName": "kata"}

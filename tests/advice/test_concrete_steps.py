@@ -79,7 +79,6 @@ def test_large_memory_quota_is_whole_gi():
     assert first_write(fixes_of(case)[0]) == ("ResourceQuota", "13Gi")
 
 
-@pytest.mark.slow
 def test_queue_covers_a_resource_with_what_all_pods_request():
     queue = k.cluster_queue()
     (group,) = queue["spec"]["resourceGroups"]

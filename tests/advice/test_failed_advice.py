@@ -228,7 +228,7 @@ def workarounds(report):
     return [fix for fix in report["fixes"] if fix["kinds"] == ["workaround"]]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @rows(COMMANDS)
 def test_advice_that_fails_does_not_lead(build, command):
     case = build(command, fits=False)
@@ -256,7 +256,7 @@ def test_advice_that_passes_is_marked_as_tested(build, command):
         assert with_fix(case, fix)["verdict"] != "no"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @rows(WORKAROUNDS)
 def test_workaround_is_offered_last_and_only_if_it_passes(build, command):
     case = build(command, fits=True)
@@ -271,7 +271,6 @@ def test_workaround_is_offered_last_and_only_if_it_passes(build, command):
         assert source["failedTest"] or source["nextStep"] == source["proposals"][-1]["otherAdvice"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fits", [True, False])
 def test_deleting_a_stateful_set_is_tested_but_gets_no_command(fits):
     changed = patched(m.stateful_set("db", 1, spec(fits)), spec={"serviceName": "other"})

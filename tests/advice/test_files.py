@@ -79,7 +79,7 @@ _WITH_CLAIMS = _workload(
 )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "asked", "expected"),
     [

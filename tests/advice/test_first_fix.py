@@ -58,7 +58,6 @@ def test_empty_nodes_come_before_new_ones_unless_they_are_reserved(ask, command,
     assert kinds(fixes(ask, command, cluster, web)[0]) == [kind]
 
 
-@pytest.mark.slow
 def test_nodes_that_are_set_up_need_no_fix(ask):
     cluster = [node("a1", "a"), node("b1", "b"), filler("a1"), filler("b1"), node("x", "a"), node("y", "b")]
     web = m.deployment("web", 4, m.pod_spec(1500, **m.zone_spread("web")))
@@ -72,7 +71,6 @@ def test_a_smaller_request_comes_alone_and_before_preemption(ask, command):
     assert kinds(fixes(ask, command, cluster, m.workload("DaemonSet", "agent", m.pod_spec(200)))[0]) == ["request"]
 
 
-@pytest.mark.slow
 @COMMANDS
 def test_no_node_is_added_to_an_unreachable_zone(ask, command):
     lost = [node(name, "c", taints=[UNREACHABLE]) for name in ("c1", "c2")]
@@ -132,7 +130,6 @@ def test_plan_copies_neither_a_replaced_pool_nor_an_unreachable_zone():
     assert [(node_type.name, node_type.zones) for node_type in catalog.shapes] == [("green", ("a", "b"))]
 
 
-@pytest.mark.slow
 def test_a_job_is_not_told_to_stop_its_own_pod(ask):
     _, report = ask("explain pod/x-1 -n " + m.NAMESPACE + " -c c.json", c=partly_started_jobs("NonIndexed", 2))
     assert {holder["owner"]: holder["isSibling"] for holder in report["holders"]} == {"Job/x": True, "Job/y": False}

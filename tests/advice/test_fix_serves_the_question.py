@@ -36,7 +36,7 @@ def test_pod_that_selects_the_control_plane_may_tolerate_it():
     assert first_toleration(case) == (CONTROL_PLANE, "trade-off")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_priority_that_repairs_a_daemon_set_is_not_undone(command):
     agent = s.observed(m.workload("DaemonSet", "agent", m.pod_spec(100)))
@@ -66,7 +66,6 @@ def test_drained_node_is_uncordoned_after_a_free_fix_and_before_a_new_node(cpu, 
     assert [fix["kinds"] for fix in fixes[:2]] == kinds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("removal", ["--remove-node b1", "--fail-domain kubernetes.io/hostname=b1"])
 def test_only_a_node_that_still_exists_is_uncordoned(removal):
     cordoned = [m.node(name) | {"spec": {"unschedulable": True}} for name in ("a2", "b1")]

@@ -136,7 +136,7 @@ def test_misplaced_volume_is_traced_to_its_class():
     assert (cause["object"]["kind"], cause["field"], cause["recurs"]) == ("StorageClass", "volumeBindingMode", True)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("class_field", "lacks_default"), [({}, True), ({"storageClassName": ""}, False)])
 def test_missing_default_class_is_the_cause(class_field, lacks_default):
     spec = {key: value for key, value in m.CLAIM_SPEC.items() if key != "storageClassName"} | class_field

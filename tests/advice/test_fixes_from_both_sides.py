@@ -155,7 +155,7 @@ def assert_first_fix_edits(case, kind):
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_first_fix_edits_the_side_at_fault(name):
     cluster, workload, kind = CASES[name]

@@ -71,7 +71,7 @@ def test_gate_without_manifests_prints_a_notice(ask):
     assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "unused"),
     [("-f other.json", True), ("-f ./m.json", False), ("t.json -f other.json", False)],
@@ -115,7 +115,6 @@ def test_survival_passes_with_a_warning_if_a_bare_pod_is_lost(ask):
     assert printed(GATE).startswith("! 1 scenario passed, but no controller would replace default/bare")
 
 
-@pytest.mark.slow
 def test_pdb_fix_is_still_shown_when_bare_pods_also_block_the_drain(ask):
     others = [node(name, "zone-a") for name in "0123"]
     bare = [pod(f"bare-{name}", name) for name in "0123"]
@@ -142,7 +141,6 @@ def test_blocking_pdb_has_a_next_step_when_the_pods_fit(ask):
         assert "kubectl scale deployment web -n default --replicas=2" in printed(command)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "flags", "code"), [("web", "", 1), ("web", "--ignore-pending", 0), ("other", "", 0)])
 def test_default_gate_fails_while_a_pod_of_the_release_stays_pending(ask, name, flags, code):
     stuck = running([""], template={"containers": [container(cpu="99")]})

@@ -77,7 +77,6 @@ def test_request_fix_skips_group_pods_with_a_different_spec():
     assert "Lower the cpu request to 500m for each of its 2 pods" in [item.text for item in result.fixes]
 
 
-@pytest.mark.slow
 def test_too_small_rack_suggests_wider_topology_new_node_or_min_count():
     objects = [*_racks(), group("g", 3, key="rack", version="1.37")]
     texts = _texts(objects, members("g", 3, cpu="2"), gates=_TOPOLOGY)

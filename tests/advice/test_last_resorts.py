@@ -47,7 +47,7 @@ def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, repli
     assert written_values(fixes["request"]) == [request_]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @commands
 def test_request_is_not_cut_to_less_than_a_third(command):
     fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(4, 5000)]))
@@ -101,7 +101,7 @@ def test_no_larger_node_is_made_up_if_none_could_exist(command, workload):
     assert "new-node" not in passing_fixes(Case(command, [node], [workload]))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[None], [9102]]), (90_000_000, [])])
 def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
@@ -148,7 +148,6 @@ def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
 
 
-@pytest.mark.slow
 def test_one_of_two_affinity_terms_that_no_pod_matches_together_is_made_preferred():
     terms = [{"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME} for name in ("api", "db")]
     release = [web(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}})]
@@ -182,7 +181,7 @@ def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @commands
 def test_larger_nodes_go_to_all_zones_of_a_spread(command):
     release = [web(2, 20_000, **m.zone_spread("web"))]

@@ -191,7 +191,6 @@ def test_fix_of_any_search_has_its_harms(fields, harms):
     assert report["fixes"][0]["harms"] == harms
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "options", "is_reported"),
     [("Retain", [], True), ("Delete", [], False), ("Delete", ["--suggest"], True)],

@@ -81,7 +81,7 @@ def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason)
     assert changed_names(searched_fixes(Case(command, cluster, [release]))[:1]) == {"control"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(
     ("fields", "kinds"),
@@ -97,7 +97,6 @@ def test_node_leads_only_if_room_is_lacking_and_an_innocent_change_is_not_undone
     assert [fix["kinds"][0] for fix in fixes] == kinds
 
 
-@pytest.mark.slow
 def test_fix_of_check_has_no_step_that_the_others_make_unnecessary():
     first, *_ = searched_fixes(Case("check", causes.CASES["DrainDeadlock"].files["cluster"]))
 
@@ -126,7 +125,6 @@ def test_commands_agree_on_the_first_step(name):
     assert others == [first, first]
 
 
-@pytest.mark.slow
 def test_waiting_is_no_fix_for_a_pod_that_is_stuck_terminating():
     assert ["wait"] not in [fix["kinds"] for fix in searched_fixes(causes.CASES["StuckTerminating"])]
 
@@ -141,7 +139,7 @@ def test_quota_that_refuses_a_surge_pod_is_raised_before_the_strategy_changes(co
     assert [fix["kinds"] for fix in fixes] == [["quota"], ["rollout"]]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @gallery
 def test_no_command_has_a_search_of_its_own(name, monkeypatch):
     monkeypatch.setattr(loop._Search, "run", lambda _: [])
@@ -174,7 +172,7 @@ def test_setting_that_many_workloads_share_is_changed_before_a_node_is_added():
     assert (first["proof"], changed_names([first])) == ("passes", {"api", "cart", "mail", "web"})
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @commands
 def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
     cluster = [s.node("small", cpu=1000), s.node("a1")]
@@ -186,7 +184,7 @@ def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
     assert (first["proof"], first["changes"][0]["patch"]) == ("passes", [{"op": "remove", "path": "/spec/nodeName"}])
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @gallery
 @pytest.mark.parametrize("as_check", [False, True])
 def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):

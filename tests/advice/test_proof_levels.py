@@ -54,7 +54,6 @@ def test_first_fix_has_the_level_only_in_its_case(proof):
     assert with_level == proof != without_level
 
 
-@pytest.mark.slow
 def test_alternative_fix_is_tried_in_other_orders_too():
     """A lower request fits only if the two small pods share a node."""
     release = [web(1, 3100), m.deployment("small", 2, m.pod_spec(1500)), m.deployment("z", 1, m.pod_spec(1100))]
@@ -69,7 +68,7 @@ def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
     assert {fix["proof"] for fix in report["fixes"]} == {"some-orders"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "proof"), [(1000, "passes"), (1001, "some-orders")])
 def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
     """If `old` fails and all three small pods move first, they may leave too little of a1 for the pinned one."""

@@ -128,7 +128,6 @@ def test_misspelled_namespace_is_not_created():
     assert (report["verdict"], report["fixes"], report["blocked"][0]["cause"]["commands"]) == ("no", [], [])
 
 
-@pytest.mark.slow
 def test_edit_that_blocks_a_drain_is_not_the_first_fix():
     pdb = m.pdb("web", minAvailable=1, maxUnavailable=0)
 
@@ -149,7 +148,7 @@ def test_missing_namespace_is_created_with_the_nodes_that_its_pods_need(command,
     assert fix["changes"][0]["commands"] == ["kubectl create namespace shop"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @commands
 @pytest.mark.parametrize(("other_os", "kinds"), [("windows", [["edit", "toleration"]]), ("linux", [])])
 def test_operating_system_is_selected_only_if_the_pods_then_fit(command, other_os, kinds):
@@ -161,7 +160,6 @@ def test_operating_system_is_selected_only_if_the_pods_then_fit(command, other_o
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "fix_count"), [(100, 1), (90_001, 0)])
 def test_daemon_set_tolerates_a_taint_only_if_its_pods_then_fit(cpu, fix_count):
     release = [m.workload("DaemonSet", "agent", m.pod_spec(cpu))]
@@ -180,7 +178,6 @@ def test_narrower_toleration_keeps_the_tainted_nodes_that_the_pods_use():
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("strategy", "is_outage"), [("RollingUpdate", False), ("Recreate", True)])
 def test_edit_that_stops_all_pods_says_so_first(strategy, is_outage):
     workload = app("web", "a1", pod=EVERY_TAINT, strategy={"type": strategy})
@@ -212,7 +209,6 @@ def test_maximum_of_an_hpa_is_raised_for_growth():
     assert edits(fix) == [("maxReplicas", 3)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("selector", "fix_count"), [({}, 1), ({m.ZONE: "b"}, 0)])
 def test_pod_joins_the_user_of_its_volume_only_if_it_can(selector, fix_count):
     cluster = check_cases.CASES["multi-attach"]["other node"][1].files["cluster"]
@@ -252,7 +248,6 @@ def test_pod_that_bypasses_the_scheduler_selects_its_node_only_if_it_may_run_the
     assert [edits(fix)[0] for fix in fixes] == [("nodeName", None)] * fix_count
 
 
-@pytest.mark.slow
 def test_fix_for_a_pending_autoscaler_claims_nothing_about_the_pods_that_wait_for_it():
     autoscaler = m.pod_spec(600, image="registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1")
     cluster = [s.node("a1"), s.pod("filler", spec=m.pod_spec(3500))]
@@ -312,7 +307,7 @@ def open_doubts(report):
     return [finding["code"] for finding in report["findings"] if finding["weight"] == "unknown"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "code",
     [
@@ -337,7 +332,7 @@ def test_fix_for_a_doubt_removes_it(code):
     assert set(open_doubts(after)) <= set(open_doubts(report)) - {code}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 @pytest.mark.parametrize(("amount", "expected"), [("512m", [[("memory", "512Mi")]]), ("51200m", []), ("512Mi", [])])
 def test_unit_is_corrected_only_if_the_pod_then_fits(command, amount, expected):

@@ -62,7 +62,6 @@ def test_many_workloads_get_one_count_of_nodes_that_passes(ask, command, expecta
     assert (code, remedies(report)) == (0, [])
 
 
-@pytest.mark.slow
 def test_no_node_is_added_to_a_zone_that_is_evacuated(ask):
     cluster = [node("a", "zone-1"), node("b", "zone-1"), node("c", "zone-2"), *FULL[3:]]
     _, report = ask(f"drain {ZONE}=zone-1 -c c.json", c=cluster)
@@ -96,7 +95,6 @@ def test_a_quota_is_raised_as_far_as_the_whole_rollout_needs(ask):
     assert ask("simulate -f r.json -c c.json", c=[*pool(cpu="16"), *apps({"web": "1"}), quota])[0] == 0
 
 
-@pytest.mark.slow
 def test_a_fix_names_the_workloads_that_it_does_not_help(ask):
     release = [deployment(3, "small", cpu="1"), deployment(1, "huge", cpu="64")]
     _, report = ask("simulate -f r.json -c c.json", c=FULL, r=release)
@@ -124,14 +122,12 @@ def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
     assert (remedies(report)[0]["complete"], len(added_nodes(remedies(report)[0]))) == (True, 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pod", [{"nodeSelector": {"disk": "none"}}, {"containers": [container(cpu="99")]}])
 def test_no_surge_is_not_suggested_for_a_rollout_that_it_leaves_stuck(ask, pod):
     _, report = ask("simulate -f r.json -c c.json", c=[*pool(), *apps({"web": "1"})], r=[deployment(3, pod=pod)])
     assert "rollout" not in [kind for remedy in remedies(report) for kind in kinds(remedy)]
 
 
-@pytest.mark.slow
 def test_no_node_is_added_to_a_failed_zone(ask):
     pinned = running("a", "db", template={"nodeSelector": {ZONE: "zone-a"}, "containers": [container(cpu="1m")]})
     _, report = ask(f"simulate --fail-domain {ZONE}=zone-a -c c.json", c=[*FULL, *pinned])
@@ -188,7 +184,6 @@ def test_a_patch_that_an_earlier_step_has_outdated_is_only_rejected():
         change.apply(ApiState([made(node("a"))]))
 
 
-@pytest.mark.slow
 def test_a_pod_without_a_controller_keeps_a_drain_fix_incomplete(ask):
     bare = {**FULL[-1], "metadata": {"name": "bare"}, "spec": {"nodeName": "a", "containers": [container(cpu="1m")]}}
     _, report = ask("drain a -c c.json", c=[*FULL, bare])

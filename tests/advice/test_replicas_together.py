@@ -41,7 +41,6 @@ def test_existing_constraint_is_edited(constraint, fields, weakness):
     assert weakness in report["blocked"][0]["cause"]["text"]
 
 
-@pytest.mark.slow
 def test_constraint_on_another_key_stays():
     fix = check(SOFT | {"topologyKey": m.ZONE})["fixes"][0]
 
@@ -49,6 +48,5 @@ def test_constraint_on_another_key_stays():
     assert "matchLabelKeys" in fix["text"]
 
 
-@pytest.mark.slow
 def test_edit_that_does_not_spread_the_pods_is_not_suggested():
     assert not any("spread-add" in fix["kinds"] for fix in check(SOFT, other_node_cpu=100)["fixes"])

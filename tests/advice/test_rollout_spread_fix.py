@@ -44,7 +44,6 @@ def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeyp
     assert ("matchLabelKeys" in note, note.endswith(label)) == (helps, helps)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 def test_constraint_that_workloads_share_keeps_counting_them_all():
     rule = SPREAD | {"labelSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}}

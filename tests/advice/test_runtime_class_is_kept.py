@@ -18,7 +18,7 @@ def fix_texts(command, class_name="kata", **class_fields):
     return [fix["text"] for part in (report, *report.get("items", ())) for fix in part.get("fixes", ())]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize("overhead", ["250m", "3900m"])
 def test_runtime_class_is_not_dropped_first_to_save_overhead(command, overhead):
@@ -27,7 +27,6 @@ def test_runtime_class_is_not_dropped_first_to_save_overhead(command, overhead):
     assert all(text.startswith(LOSS) for text in texts if "runtimeClassName" in text)
 
 
-@pytest.mark.slow
 def test_dropping_a_runtime_class_without_nodes_states_the_loss():
     texts = fix_texts("gate", scheduling={"nodeSelector": {"isolation": "strong"}})
     (removal,) = (text for text in texts if "runtimeClassName" in text)

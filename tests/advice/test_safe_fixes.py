@@ -49,7 +49,7 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     return [workload, *pods]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "taint",
     [
@@ -152,7 +152,6 @@ def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
     assert (fix["text"], fix["remaining"]) == ("Add 5 nodes to pool general (4 cpu, 15.3Gi)", 0)
 
 
-@pytest.mark.slow
 def test_quota_that_blocks_other_replicas_is_reported(fixes):
     cluster = [node("a", cordoned=True), m.quota({"pods": "1"})]
     fix = fixes("simulate", cluster, m.deployment("web", 3, m.pod_spec(100)))[0]
@@ -184,7 +183,7 @@ def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("minimum", "offered"), [(1, True), (2, False)])
 def test_no_fix_violates_a_pdb(fixes, minimum, offered):
     cluster = [
@@ -260,7 +259,7 @@ def test_autoscaled_deployment_is_scaled_through_its_hpa(fixes):
     assert texts(fixes("drain a", cluster)) == ["Raise minReplicas of HorizontalPodAutoscaler shop/web to 2"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("nodes", "rule", "maximum", "expected"),
     [
@@ -287,7 +286,6 @@ def test_pdb_is_loosened_only_with_a_second_replica(fixes, nodes, rule, maximum,
     assert remedy["complete"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "nodes", "is_unknown"), [(1, "a", True), (2, "a", False), (1, "ab", False)])
 def test_drain_that_needs_replicas_above_the_hpa_minimum_is_unknown(fixes, minimum, nodes, is_unknown):
     spec = {"scaleTargetRef": {"kind": "Deployment", "name": "web"}, "minReplicas": minimum, "maxReplicas": 5}
@@ -357,7 +355,6 @@ def test_misspelled_priority_class_suggests_the_correct_name(tmp_path):
     assert fix.text == "Change priorityClassName from urgnt to urgent"
 
 
-@pytest.mark.slow
 def test_template_change_under_the_recreate_strategy_is_disruptive(fixes):
     web = deployed("web", 1100, "a", "a", "")
     web[0]["spec"]["strategy"] = {"type": "Recreate"}
@@ -446,7 +443,6 @@ def test_drain_of_a_pool_has_a_remedy_for_pods_without_a_node_selector(remedies)
     assert remedies("drain old1 old2", cluster)[0] == (True, ["Add 2 nodes to pool new (4 cpu, 8Gi)"])
 
 
-@pytest.mark.slow
 def test_no_node_is_added_in_an_evacuated_zone(fixes):
     cluster = [m.node("a1"), m.node("a2"), m.node("b1", "b"), *deployed("web", 4000, "a1", "a2", "b1")]
     assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general (4 cpu, 15.3Gi) in zone b"]

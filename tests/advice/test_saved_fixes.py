@@ -86,7 +86,6 @@ def test_higher_pool_limit_comes_with_counting_the_new_nodes(ask, autoscaler, ki
     assert {key for change in fix["changes"] for key in change["entry"]} == {kind, "autoscale"}
 
 
-@pytest.mark.slow
 def test_fix_for_a_stateful_set_deletes_its_pending_pod(ask):
     spec = TYPO["spec"]["template"]["spec"]
     stateful_set = m.stateful_set("db", 1, spec)
@@ -214,7 +213,7 @@ def test_bad_entry_is_an_error_with_file_line_and_field(ask, entry, field):
     assert ("line 2" in error or ":2" in error, field in error, "internal" in error) == (True, True, False)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 0), ("--scale shop/deploy/x=1", 2)]
 )
@@ -280,7 +279,6 @@ def test_gate_has_one_fix_for_all_scenarios(ask):
     first_fix(ask, "gate s.json t.json -c c.json", c=[*FULL, *apps({"web": "1m"}, "a"), PDB], **files)
 
 
-@pytest.mark.slow
 def test_pods_that_a_flag_displaces_do_not_take_the_nodes_of_a_fix(ask):
     cluster = [*pool("abc"), *apps({"web": "1500m", "api": "1500m"}), m.pod("large", m.pod_spec(3500))]
     first_fix(ask, "explain pod/large -n shop -c c.json --remove-node a", c=cluster)

@@ -149,7 +149,6 @@ def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
         assert suggest_fixes(loaded, candidate, decision) == []
 
 
-@pytest.mark.slow
 def test_fixes_keep_runtime_class():
     runtime = {
         "apiVersion": "node.k8s.io/v1",

@@ -39,7 +39,7 @@ def rollout_with_one_disk(command, replicas=1, annotations=None):
     return Case(command, cluster, [web(replicas, 3000, volumes=volumes, image="example.com/app:2")])
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 def test_recreate_is_tested_and_names_its_outage_first(command):
     fixes, screen = fixes_and_screen(rollout_with_one_disk(command))
@@ -65,7 +65,6 @@ def test_deployment_of_a_deploy_tool_keeps_its_strategy_type():
     assert fixes[0]["text"].startswith("At the cost of an outage")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "helps"), [(100, True), (9000, False)])
 def test_broken_replica_is_deleted_only_if_its_replacement_fits(cpu, helps):
     owner = m.stateful_set("web", 1, m.pod_spec(cpu, image="bad"))
@@ -96,7 +95,6 @@ def test_daemon_set_request_must_fit_its_fullest_node(least_free, requests):
     assert "Keep the" not in screen
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cpu", "volumes", "helps"),
     [(2000, [], True), (9000, [], False), (2000, [{"name": "data", "hostPath": {"path": "/srv/data"}}], False)],
@@ -120,7 +118,6 @@ def test_node_name_becomes_a_selector_so_that_the_pvc_binds():
     assert (fixes[0]["proof"], written_values(fixes[0])) == ("passes", [{m.HOSTNAME: "a1"}])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("strategy", "helps"), [("RollingUpdate", True), ("Recreate", False)])
 def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     workload = app("web", "a1", strategy={"type": strategy})
@@ -131,7 +128,7 @@ def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     assert ("2 replicas" in screen or "second replica" in screen) is helps
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "expectation",
     [
@@ -149,7 +146,7 @@ def test_placement_is_changed_only_if_the_expected_nodes_take_the_pods(expectati
     assert "Make sure that" not in screen
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("agent_cpu", "kinds"), [(100, [["node-agent"]]), (9000, [])])
 def test_repair_of_a_node_agent_is_a_fix_only_if_the_agent_then_runs(command, agent_cpu, kinds):
@@ -179,7 +176,6 @@ def test_out_of_service_taint_is_a_fix_only_if_the_released_pod_gets_a_node(sele
     assert [fix["kinds"] for fix in fixes] == kinds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "passes"), [(4000, True), (100, False)])
 def test_force_is_offered_only_if_the_drain_then_succeeds(cpu, passes):
     cluster = [m.node("a1"), m.node("a2", cpu=cpu), s.pod("debug"), *app("web", "a1")]
@@ -231,7 +227,7 @@ def test_since_names_the_image_that_cannot_be_pulled():
     assert "example.com/app:1" in [setting["before"] for setting in cause["settings"]]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize(
     ("workload", "kind"), [(web(cpu=6000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
@@ -251,7 +247,6 @@ def test_last_resort_is_left_out_beside_a_safer_fix():
     assert all("request" not in fix["kinds"] for fix in fixes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "proofs"), [("Deployment", ["passes"]), ("DaemonSet", [])])
 def test_host_network_is_removed_except_from_a_node_agent(kind, proofs):
     namespace = labeled(m.manifest("v1", "Namespace", m.NAMESPACE), {"pod-security.kubernetes.io/enforce": "baseline"})
@@ -283,7 +278,7 @@ def test_only_node_is_drained_past_its_pdbs():
     assert report["passesWith"]["leavesPodsPending"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[False]]), (900_000, [])])
 def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, values):
     release = [annotated(job(cpu=cpu, suspend=True), {"argocd.argoproj.io/sync-wave": "-1"}), web()]

@@ -6,7 +6,7 @@ from tests.support import cli
 from tests.support.builders import node, pod
 from tests.support.releases import CLAIM, LABELS, OWNER, VOLUMES, annotated, deployment, with_spec
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 CPU = "/spec/template/spec/containers/0/resources/requests/cpu"
 DISK = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "csi": {"driver": "d", "volumeHandle": "v"}}
 CLUSTER = [

@@ -21,7 +21,6 @@ def mounting(claim_name):
     return web(volumes=[volume], **container(volumeMounts=[{"name": "files", "mountPath": "/files"}]))
 
 
-@pytest.mark.slow
 def test_removed_volume_takes_its_mounts_along():
     fixes = Case("gate", [*CLUSTER, *app("web", "a1")], [mounting("archive")]).run().report["fixes"]
     patches = [change["patch"] for fix in fixes for change in fix["changes"] if change["patch"]]
@@ -31,7 +30,6 @@ def test_removed_volume_takes_its_mounts_along():
     ]
 
 
-@pytest.mark.slow
 def test_command_finds_a_live_volume_by_its_name():
     report = Case(f"explain deployment/web -n {m.NAMESPACE}", [*CLUSTER, mounting("upload")]).run().report
     words = shlex.split(report["fixes"][0]["changes"][0]["commands"][0])

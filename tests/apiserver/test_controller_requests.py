@@ -36,7 +36,7 @@ def deletion_policy(resource, expression):
     return objects
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "release", "allowing"),
     [

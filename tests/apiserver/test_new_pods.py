@@ -68,7 +68,7 @@ def _in_empty_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "command",
@@ -85,7 +85,7 @@ def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     assert Case(strict, [*cluster, *healthy]).report()["verdict"] == "yes"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 def test_refused_pods_leave_the_nodes_to_others(rule):
     fields, refusing, _ = RULES[rule]
@@ -107,7 +107,6 @@ def test_handwritten_workload_runs_although_its_next_pod_is_refused():
     assert blockers(report) == {"pod-security", "drain-blocked"}
 
 
-@pytest.mark.slow
 def test_setting_the_image_back_is_no_fix_for_a_refusal():
     cluster = [*NODES, enforcing("restricted"), *app("web", "a1")]
     report = Case("gate", cluster, [web(image="example.com/app:2")]).run().report

@@ -123,7 +123,7 @@ def test_flaw_of_the_base_revision_raises_no_doubt():
     assert gate([web(HELM)], [web(**REPEATED)], [web()]) == MAY_FAIL
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manager", "operation", "expected"),
     [
@@ -147,7 +147,7 @@ def test_base_revision_does_not_excuse_a_conflict():
     assert gate([live], [web(), web(name="new")], [web()]) == {"apply-conflict"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("has_base", [True, False])
 @pytest.mark.parametrize(("old_mode", "expected"), [("a", True), ("b", False)])
 def test_client_side_apply_fails_on_a_change_between_repeated_variables(old_mode, expected, has_base):

@@ -55,7 +55,7 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -105,7 +105,7 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
 def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
@@ -115,14 +115,12 @@ def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, i
     }
 
 
-@pytest.mark.slow
 def test_higher_limit_is_not_suggested_if_no_node_would_help(ask, cluster):
     _, report = ask(SIMULATE, cluster=cluster(spare=0), web=web(2, nodeSelector={"pool": "gpu"}))
     assert summary(report) == ("does-not-fit", 0)
     assert not {"pool-limit", "autoscale"} & set(kinds(report["pending"][0]["suggestions"]))
 
 
-@pytest.mark.slow
 def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):
     node = m.node("n1")
     [pool] = karpenter([node], spare=None)
@@ -157,7 +155,6 @@ def test_unknown_scale_up_counts_in_a_gate_only_if_the_pod_matters(ask, expectat
     assert (report["verdict"] == "yes") != is_doubted
 
 
-@pytest.mark.slow
 def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=[m.node("n1")], web=web(8))
     assert code == 1
@@ -170,7 +167,7 @@ def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluste
     assert (code, report["placed"]) == (1, 219)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -178,7 +175,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -201,7 +198,7 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -270,7 +267,6 @@ def test_autoscaler_adds_a_node_after_the_last_one_is_removed(ask, cluster):
     assert (code, summary(report)) == (0, ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate -f"])
 def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     node = m.node("n1")
@@ -279,7 +275,7 @@ def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     assert "scale-up-unknown" in [caveat["code"] for caveat in report["cluster"]["caveats"]]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("minute", "is_overdue"), [("01", False), ("40", True)])
 def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, cluster, minute, is_overdue):
     pod = m.pod("old", m.pod_spec(1000))
@@ -290,7 +286,6 @@ def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, clus
     assert any("shop/old" in c.message and c.may_change_answer for c in caveats) == is_overdue
 
 
-@pytest.mark.slow
 def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     term = {"matchExpressions": [{"key": "approved", "operator": "Exists"}]}
     args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
@@ -308,7 +303,7 @@ def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     assert (code, summary(report)[1]) == (1, 1)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
     axes = [{"loseNodes": "na"}, {"loseDomains": m.ZONE}]
     sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)

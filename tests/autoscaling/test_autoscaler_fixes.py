@@ -26,7 +26,7 @@ def no_capacity(message):
     return s.event(CLAIM, "InsufficientCapacityError", message)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "record", "new", "is_unknown"),
     [
@@ -127,7 +127,6 @@ def test_higher_maximum_ends_the_recorded_refusal(ask, max_size, code):
     assert (exit_code, doubts(report)) == (code, set())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "expected"),
     [

@@ -52,7 +52,7 @@ def with_volumes(ask, replicas, **ebs):
     )[1]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("replicas", "has_caveat"), [(3, False), (12, True)])
 def test_pods_at_an_attachment_limit_use_a_node_whose_limit_is_unknown(ask, replicas, has_caveat):
     report = with_volumes(ask, replicas)
@@ -60,7 +60,6 @@ def test_pods_at_an_attachment_limit_use_a_node_whose_limit_is_unknown(ask, repl
     assert ("attachment limit of m5.large" in warnings(report)) == has_caveat
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "nodes"), [("dedicated", 2), ("shared", 3)])
 def test_ec2_ebs_attachment_limit_determines_the_node_count(ask, kind, nodes):
     report = with_volumes(ask, 8, MaximumEbsAttachments=4, AttachmentLimitType=kind)
@@ -100,7 +99,7 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
     assert ask(WITH_TYPES, c=objects, r=needing(GPU), t=EC2_TYPES)[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
 @pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
 def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
@@ -126,7 +125,6 @@ def test_single_pod_gets_no_node_from_a_pending_autoscaler(ask, verb, is_pending
     assert (code, bool(report["cluster"]["scaleUp"]["newNodes"])) == (is_pending, not is_pending)
 
 
-@pytest.mark.slow
 def test_karpenter_with_no_replicas_adds_no_node(ask):
     assert ask(SIMULATE, c=cluster(pool(), STOPPED), r=[web()])[0] == 1
     ask("snapshot convert c.json --redact names -o s.json")
@@ -139,14 +137,13 @@ def test_reapplying_a_not_ready_node_pool_is_a_caveat(ask):
     assert "not Ready" in warnings(report)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
 def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, has_caveat):
     _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
     assert ("limits.nodes" in warnings(report)) == has_caveat
 
 
-@pytest.mark.slow
 def test_waiting_for_a_node_with_startup_taints_is_not_rated_safe(ask):
     doubtful = pool(template={"startupTaints": [{"key": "example.com/init", "effect": "NoSchedule"}]})
     reports = [ask("simulate -c c.json -f r.json", c=cluster(p), r=[web()])[1] for p in (pool(), doubtful)]
@@ -160,7 +157,7 @@ def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
         ask(WITH_TYPES.replace("c.json", "s.json.gz"), r=[web()], t=EC2_TYPES)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("node_pool", "surge"),
     [
@@ -230,7 +227,7 @@ def test_upgrade_with_disable_eviction_bypasses_do_not_disrupt(ask):
         assert "default/db-abc-0" in cli.run(*UPGRADE.split(), "-o", output).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("source", ["c.json", "s.json.gz"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
 @pytest.mark.parametrize("group", ["karpenter.sh", "hypershift.openshift.io"])
@@ -264,7 +261,6 @@ def test_version_comparison_shows_new_nodes(in_tmp_path, verb, flag):
     assert "m5.xlarge node in NodePool general" in text
 
 
-@pytest.mark.slow
 def test_capacity_suggests_autoscale_if_the_cluster_has_an_autoscaler(ask):
     command = "capacity r.json -c c.json --no-fixes"
     reports = [ask(command, c=cluster(*pools), r=[web()])[1] for pools in ([], [pool()])]

@@ -123,7 +123,6 @@ def test_described_gke_pool_keeps_the_backoff_of_each_zone(pool, zones_in_backof
     assert (report["verdict"] == "no") == fails
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("change_age", "is_doubted"), [(1, False), (9, True)])
 def test_refusal_does_not_outlast_the_limits_that_it_blames(change_age, is_doubted):
     nodes = [s.node("a1")]
@@ -168,7 +167,6 @@ def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
     assert ("in backoff" in run.stderr) is (status == "Backoff")
 
 
-@pytest.mark.slow
 def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
     shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b", "eu-west-1c"]}]
     catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}

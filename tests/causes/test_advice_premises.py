@@ -34,7 +34,6 @@ def test_idle_node_is_uncordoned_unless_it_is_the_control_plane(labels):
     assert ("b1" in advice_of(case)) is (not labels)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("selector", [{}, ROLE])
 def test_control_plane_node_is_copied_only_for_a_pod_that_selects_it(selector):
     case = ask("simulate", [web(nodeSelector=selector)], app("root", "a1", "b1", cpu=3700), [labeled(A1, ROLE), B1])
@@ -104,7 +103,6 @@ def test_startup_taint_is_declared_once_and_gets_no_more_nodes(declared):
     assert not [fix for fix in report["fixes"] if "autoscale" in fix["kinds"]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("max_unavailable", [1, 2])
 def test_old_replicas_are_replaced_unless_a_pdb_forbids_it(max_unavailable):
     owner = m.stateful_set("web", 3, m.pod_spec(200)) | {"status": {"updateRevision": "web-new"}}

@@ -185,7 +185,6 @@ def guarded(*, has_pending_pod):
     ]
 
 
-@pytest.mark.slow
 def test_eviction_waits_for_the_pod_that_its_budget_lacks():
     entry = blocked("drain a1", guarded(has_pending_pod=True))
 
@@ -341,7 +340,6 @@ def test_workload_that_is_pending_anyway_does_not_blame_the_preemptor(command, c
     assert ("root", PRIORITY) not in settings_of(entry)
 
 
-@pytest.mark.slow
 def test_victim_that_also_outgrows_its_node_does_not_blame_the_preemptor():
     preemptor_spec, spec, _ = CONFLICTS["request"]
     release = [m.deployment("root", 1, preemptor_spec), m.deployment("web", 3, spec)]
@@ -359,7 +357,6 @@ def test_chain_ends_at_a_preemption():
     assert settings_of(entry)[0] == ("root", PRIORITY)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("replicas", "is_blamed"), [(57, True), (58, False)])
 def test_preemptor_is_blamed_only_if_every_pending_pod_fits_without_it(replicas, is_blamed):
     preemptor_spec = m.pod_spec(4000, priorityClassName="urgent")

@@ -53,7 +53,7 @@ def diagnosis(report):
     return report["cause"]["code"], reason["code"], reason.get("requirement", "").removeprefix(AWS)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("terms", "key", "needs_types"),
     [

@@ -350,7 +350,6 @@ def test_detector_claims_the_headline_only_for_its_fault(name, monkeypatch):
     assert [claims_of(name, twin, monkeypatch) for twin in twins] == [{False}] * len(twins)
 
 
-@pytest.mark.slow
 def test_setting_that_only_an_old_job_has_is_reported_there():
     (blocked,) = old_job(100).report()["blocked"]
 

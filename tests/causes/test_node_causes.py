@@ -48,7 +48,6 @@ def test_repair_comes_before_a_new_node_if_the_agent_runs_on_the_nodes(command, 
     assert (cause["decisive"], cause["nextStep"].split()[0]) == (False, "Repair" if is_crashing else "Add")
 
 
-@pytest.mark.slow
 def test_agents_misspelled_selector_is_corrected_before_any_node_is_relabeled(command):
     cluster = [m.node("g1"), agent(PLUGIN, nodeSelector={"pool": "generals"})]
     cause = result(command, cluster, m.pod("train", gpu_spec(1)))["cause"]

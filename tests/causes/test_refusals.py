@@ -50,7 +50,6 @@ def test_both_sides_are_named(report_for, command, policy, rule):
     assert settings(report) == {(policy["kind"], rule), ("Deployment", CPU)}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("is_new", "path"), [(True, CPU), (False, "/spec/limits/0/min/cpu")])
 def test_minimum_changes_a_new_workload_but_not_one_that_ran_before(report_for, is_new, path):
     cluster = [limit_range(min={"cpu": "200m"}), *([] if is_new else running(m.pod_spec(100)))]
@@ -60,7 +59,6 @@ def test_minimum_changes_a_new_workload_but_not_one_that_ran_before(report_for, 
     assert (first_paths(report), report["fixes"][0]["proof"]) == ([path], "passes")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "path", "has_fix"),
     [
@@ -95,7 +93,6 @@ def test_deleted_priority_class_gets_the_value_of_the_running_pods(report_for):
     assert '"value":-5' in change["commands"][0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("is_reserved", "kind"), [(False, "Node"), (True, "Deployment")])
 def test_new_taint_is_tolerated_only_if_it_reserves_the_node(report_for, is_reserved, kind):
     node = m.node("d1", tainted=True)

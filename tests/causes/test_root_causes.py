@@ -53,7 +53,7 @@ def test_contradiction_names_both_sides(command):
     assert "pvc-1" in text
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("cpu", "partition", "is_old"), [(100, 0, True), (9000, 0, False), (100, 1, False)])
 def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partition, is_old):
@@ -125,7 +125,6 @@ def test_quota_that_demands_requests_is_not_raised(command):
     assert "Raise" not in output
 
 
-@pytest.mark.slow
 def test_success_keeps_its_scores_among_many_notes(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     nodes = [m.node(f"ip-10-0-{index}-17.eu-west-1.compute.internal", cpu=4000 + 900 * index) for index in range(9)]
@@ -209,7 +208,7 @@ def test_affinity_cause_names_the_other_side(kind, namespace, culprit):
     assert culprit in result("explain", [m.node("a1"), running], new)["cause"]["text"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "is_missing"), [("shop-high", True), ("shop-critical", False)])
 def test_priority_class_that_the_cluster_lacks_is_a_no(command, name, is_missing):

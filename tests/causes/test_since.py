@@ -88,7 +88,7 @@ def test_terminal_says_that_the_earlier_state_fails_too(command):
     assert "in old.json too" in " ".join(text.split())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("old_node", "words"), [(B1, "disk of Node b1 was ssd"), (node("b1"), "in old.json too")])
 def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
@@ -140,7 +140,7 @@ def test_shrunken_pool_is_a_difference():
     assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("now", "path"),
     [
@@ -160,7 +160,6 @@ def test_calling_a_rollout_off_is_no_pass():
     assert (changed(report), notes(report)) == ([], {"since-failed-too"})
 
 
-@pytest.mark.slow
 def test_new_replica_does_not_stand_in_for_the_rollout():
     release = [m.deployment("web", 2, m.pod_spec(3000, image="app:2", **ON_SSD))]
     assert changed(report_since("gate -f r.json --no-fixes", HEALTHY, HEALTHY, release)) == [

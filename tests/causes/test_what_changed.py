@@ -226,7 +226,6 @@ def test_memory_is_a_slip_only_far_beyond_every_node(report_for, memory, is_slip
     assert (memory.replace("Gi", "Mi") in values) is is_slip
 
 
-@pytest.mark.slow
 def test_field_of_a_list_entry_is_named_with_its_list(report_for):
     new = m.pod_spec(1, **ON_BATCH | {"tolerations": [m.POOL_TAINT | {"key": "dedicted"}]})
     report = report_for("gate -f r.json", running(m.pod_spec(1, **ON_BATCH), "c1"), [m.deployment("web", 1, new)])

@@ -35,7 +35,6 @@ def samples(text):
     return {(sample.name, *sample.labels.values()): sample.value for family in families for sample in family.samples}
 
 
-@pytest.mark.slow
 def test_saved_fix_and_baseline_make_the_check_pass(run, tmp_path):
     cluster = write(tmp_path / "c.json", *BROKEN)
     fix = str(tmp_path / "fix.yaml")
@@ -80,7 +79,6 @@ def test_default_address_is_loopback():
     assert list(map(parse_address, ("9464", ":9464", "[::1]:80"))) == [("127.0.0.1", 9464)] * 2 + [("::1", 80)]
 
 
-@pytest.mark.slow
 def test_series_are_bounded_and_hold_no_node_names(tmp_path, monkeypatch):
     monkeypatch.setattr(prometheus, "MAX_RISK_SERIES", 2)
     gauges = {gauge.name: gauge.values for gauge in prometheus.report_gauges(checked(tmp_path, *BROKEN))}
@@ -127,7 +125,6 @@ def test_memory_stays_flat_over_100_runs(tmp_path):
     assert blocks[-1] < blocks[19] * 1.02
 
 
-@pytest.mark.slow
 def test_exporter_runs_with_read_only_rights_and_valid_flags(run):
     objects = {obj["kind"]: obj for obj in yaml.safe_load_all((FIXTURES / "exporter.yaml").read_text())}
     role = yaml.safe_load(run("snapshot", "rbac").out)

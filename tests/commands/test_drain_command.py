@@ -74,7 +74,6 @@ def test_json_output_matches_schema(run):
     assert [d["budget"] for d in report["deadlocks"]] == ["prod/cache"]
 
 
-@pytest.mark.slow
 def test_unknown_node_exits_2(run):
     result = run("drain", "b11", *ZONES)
 

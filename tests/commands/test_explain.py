@@ -152,7 +152,6 @@ def test_json_for_several_pods_is_a_list(run):
     assert [item["pod"]["name"] for item in report["items"]] == ["web-5", "trainer"]
 
 
-@pytest.mark.slow
 def test_schema_rejects_report_without_outcome(run):
     report = json.loads(run(*explain_args("explain-tie", "-o", "json")).out)
     del report["outcome"]

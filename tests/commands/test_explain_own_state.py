@@ -130,7 +130,7 @@ def test_workload_of_an_operator_is_answered_for_itself(kind):
     assert explain(f"{kind}/bad", *objects).exit_code == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", ["one", "deploy/web", "node/a1", "nodes"])
 def test_caveat_applies_to_the_verdict_but_not_to_a_count(name):
     old_node = NODE | {"status": NODE["status"] | {"nodeInfo": {"kubeletVersion": "v1.30.1"}}}

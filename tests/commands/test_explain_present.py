@@ -152,7 +152,6 @@ def test_workloads_of_one_file_are_counted_separately():
     assert screen.startswith("! Only 4 of 5 pods of shop/c fit")
 
 
-@pytest.mark.slow
 def test_replicas_that_preempt_are_no_firm_yes():
     cluster = [*NODES, m.priority_class("high", 100), *placed(["a1"], m.pod_spec(3000), "other")]
     report = run("explain", cluster, m.deployment("web", 2, m.pod_spec(3000, priorityClassName="high")))[1]
@@ -176,7 +175,6 @@ def test_single_replica_with_a_disk_is_healthy():
     assert (code, report["running"]["lacksOnlyHeadroom"], "Next step" in screen) == (1, True, False)
 
 
-@pytest.mark.slow
 def test_replicas_that_cannot_share_their_disk_are_no_firm_yes():
     cluster, spec = with_disk()
     code, report, _ = run("explain", cluster, m.deployment("web", 2, spec))

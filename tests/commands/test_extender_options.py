@@ -43,7 +43,6 @@ def caveats(done):
     return [caveat["code"] for caveat in json.loads(done.out)["cluster"]["caveats"]]
 
 
-@pytest.mark.slow
 def test_extenders_are_not_called_without_allow_extenders(explain, server):
     result = explain("-o", "json")
     assert server.requests == []

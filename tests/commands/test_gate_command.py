@@ -75,7 +75,6 @@ def scenario(tmp_path, **parts) -> str:
     return str(path)
 
 
-@pytest.mark.slow
 def test_junit_output_has_one_test_case_per_expectation(render):
     text = render("gate", PASSING, FAILING, "-o", "junit").out
 
@@ -204,7 +203,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "code"),
     [

@@ -44,7 +44,6 @@ def test_argument_means_the_same_as_filename(gate, path):
     assert rules(positional) >= DEFAULTS | {"survives", "max-utilization"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "other"), [(RELEASE, "scenario.json"), (json.dumps(SCENARIO), "release")], ids=["release", "scenario"]
 )
@@ -102,7 +101,6 @@ def test_bad_value_is_an_error_with_a_hint(gate, options, hint):
     assert hint in done.err
 
 
-@pytest.mark.slow
 def test_options_add_to_a_scenario(gate):
     done = gate("scenario.json --survive zones=1 --max-utilization cpu=80% --strict-caveats -o json")
 
@@ -111,7 +109,6 @@ def test_options_add_to_a_scenario(gate):
     assert [item["rule"] for item in expectations] == ["max-utilization", "survives", "survives"]
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 def test_new_failure_does_not_make_that_of_another_pool_worse():
     pinned = {"nodeSelector": {"pool": "batch"}, "tolerations": [{"operator": "Exists"}]}

@@ -25,7 +25,6 @@ def piped(manifest):
         yield f"/dev/fd/{reader}"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "passes"), [(500, True), (3900, False)])
 def test_every_scenario_gets_the_piped_release_and_base(cpu, passes):
     files = {name: scenario({"schedulable": "all"}) | {"metadata": {"name": name}} for name in ("first", "second")}

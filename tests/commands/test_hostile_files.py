@@ -94,7 +94,7 @@ def test_name_map_and_snapshot_must_be_different_files(run, other):
     assert not Path("s.json").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_sigterm_or_sighup_leaves_no_partial_file(tmp_path, number):
     code = f"""

@@ -97,7 +97,7 @@ def test_selector_prefers_pending_pods(run, command, arguments, names):
     assert {item["pod"]["name"] for item in report.get("items", [report])} == names
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", ["-n shop", "-nshop", "-n=shop", "--namespace=shop --timeout 5m"])
 def test_global_options_may_precede_the_command(run, options):
     result = run(*options.split(), *CLUSTER, "explain", "web-1")

@@ -58,7 +58,6 @@ def test_guide_shows_real_results(assistant):
         assert excerpt(assistant.call(call["name"], **call["arguments"]), shown) == shown
 
 
-@pytest.mark.slow
 def test_result_has_each_table_of_facts_once(assistant):
     write(Path("cluster.yaml"), node("a", cordoned=True), pod("web"))
     result = assistant.call("explain")
@@ -229,7 +228,6 @@ def test_missing_sdk_is_reported_with_a_hint(run, monkeypatch):
     assert "pip install" in result.err
 
 
-@pytest.mark.slow
 def test_null_and_empty_arguments_count_as_omitted(assistant):
     assert assistant.call("explain", names=None, manifests="", namespace=None) == assistant.call("explain")
 

@@ -59,7 +59,7 @@ def assert_refused(command):
     assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
 def test_every_output_spares_an_input_under_any_name(flag):
     os.symlink("cluster.dot", "soft.dot")
@@ -112,7 +112,6 @@ def test_export_is_not_converted_in_place():
     assert_refused("snapshot convert release --to directory -o release")
 
 
-@pytest.mark.slow
 def test_two_outputs_share_only_a_device():
     command = "gate -f release -c cluster.dot --no-fixes --output-file json={0} --output-file junit={0}"
     codes = [cli.run(*command.format(path).split(), exit_codes=[1, 2]).exit_code for path in ("out", os.devnull)]
@@ -149,7 +148,7 @@ def test_new_fix_file_is_json_if_its_name_says_so():
     assert json.loads(Path("fix.json").read_text())["kind"] == "Changes"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("text", "read_documents"),
     [

@@ -52,7 +52,7 @@ def cluster(in_tmp_path):
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "nodes"),
     [
@@ -104,7 +104,6 @@ def test_printed_name_is_accepted(run, cluster, command):
     assert result.code == 0, result.err
 
 
-@pytest.mark.slow
 def test_scenario_accepts_printed_names(run, cluster):
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",

@@ -268,7 +268,6 @@ spec: {replicas: 50, template: {spec: {containers: [{name: c, image: x}]}}}
 """
 
 
-@pytest.mark.slow
 def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     manifest = tmp_path / "fleet.yaml"
     manifest.write_text(FLEET)
@@ -278,7 +277,6 @@ def test_unknown_custom_resource_is_reported_as_caveat(run, tmp_path):
     assert run(*arguments, "--strict-caveats").code == 2
 
 
-@pytest.mark.slow
 def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
     (tmp_path / "fleet.yaml").write_text(FLEET)
     scenario = tmp_path / "gate.yaml"

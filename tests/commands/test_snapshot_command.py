@@ -72,7 +72,6 @@ class TestConvert:
         assert (result.code, result.out) == (2, "")
         assert "a directory cannot be written to stdout" in result.err
 
-    @pytest.mark.slow
     def test_redaction_replaces_names_and_writes_name_map(self, run):
         result = run("snapshot", "convert", str(PLAIN), "--redact", "names", "--names-to", "n.json", "-o", "r.json")
         assert result.code == 0

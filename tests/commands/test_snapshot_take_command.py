@@ -43,7 +43,6 @@ def files():
     return sorted(path.name for path in Path().iterdir())
 
 
-@pytest.mark.slow
 def test_take_writes_snapshot_using_only_get_requests(run, server):
     result = run("snapshot", "take", "--kubeconfig", "config", "-o", "s.json.gz")
     assert (result.code, result.out) == (0, "")
@@ -100,7 +99,6 @@ def test_quiet_take_writes_only_snapshot_to_stdout():
     assert result.stderr == b""
 
 
-@pytest.mark.slow
 def test_redact_names_hides_node_names_and_server_url(run, server):
     result = run("snapshot", "take", "--kubeconfig", "config", "-o", "s.json", "--redact", "names")
     assert result.code == 0
@@ -170,7 +168,6 @@ class TestRbacAllowsOnlyNodesAndPods:
 
         return hook
 
-    @pytest.mark.slow
     def test_pods_with_unreadable_pvcs_are_not_evaluated_and_exit_2(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", volumes=self.VOLUMES), pod("c", cpu="1"))
         assert result.code == 2
@@ -182,7 +179,6 @@ class TestRbacAllowsOnlyNodesAndPods:
             "hint: for a snapshot, `kschedctl snapshot rbac` prints the required permissions",
         ]
 
-    @pytest.mark.slow
     def test_unschedulable_pod_exits_1_despite_unevaluated_pods(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", cpu="99"))
         assert result.code == 1
@@ -235,7 +231,6 @@ class TestRbacAllowsOnlyOneNamespace:
         assert result.code == 2
         assert "the permission to list nodes is missing" in result.err
 
-    @pytest.mark.slow
     def test_snapshot_hint_works(self, run):
         command = ["snapshot", "take", "--kubeconfig", "config", "-o", "shop.json"]
         refused = run(*command)

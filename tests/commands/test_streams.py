@@ -96,7 +96,6 @@ def test_sigint_prints_one_line_and_exits_130():
     assert (process.returncode, err) == (130, b"interrupted\n")
 
 
-@pytest.mark.slow
 def test_sigint_leaves_no_output_file(tmp_path):
     """The cluster comes from a pipe that never closes, so the interrupt arrives while reading."""
     command = [*PROGRAM, "snapshot", "convert", "-", "-o", str(tmp_path / "out.json.gz")]

@@ -145,7 +145,6 @@ def test_expectations_are_checked_in_every_scenario(sweep_of):
     assert reported.code == 1
 
 
-@pytest.mark.slow
 def test_different_seeds_pick_different_tied_nodes(sweep_of):
     axes = [{"weight": {"plugin": "NodeResourcesFit", "values": [1, 5]}}, {"seeds": {"from": 0, "to": 9}}]
     trials = trials_of(sweep_of(axes, "-o", "json"))

@@ -78,7 +78,7 @@ VERBS = [
 
 @pytest.mark.parametrize("arguments", VERBS)
 class TestEveryCommand:
-    @pytest.mark.slow
+    @pytest.mark.slow(keep=2)
     def test_unknown_field_warns_once_and_adds_caveat(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
         assert (result.code, result.err) == (0, WARNING)

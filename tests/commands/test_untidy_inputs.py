@@ -116,7 +116,6 @@ def test_csinode_of_another_name_is_used_or_rejected():
     assert raised.value.place.document == 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "explain --autoscale"])
 def test_unknown_node_name_beside_an_autoscaler_is_a_no(command):
     node_class = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}

@@ -116,7 +116,7 @@ def _odd_time(report):
     report["snapshots"] = [{**report["snapshots"][0], "takenAt": "yesterday"}]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "damage", "told"),
     [
@@ -149,7 +149,6 @@ def test_list_of_mixed_report_kinds_is_rejected(run):
     assert run("view", "-", stdin=text.encode()).code == 2
 
 
-@pytest.mark.slow
 def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypatch):
     """Names cannot close the script element that embeds the report."""
     write_hostile_inputs(tmp_path, "</script><!-- \u2028 &lt; \\u003c")
@@ -181,7 +180,6 @@ def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb
     assert str(page) in result.err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [("view", "-", "-o", "table"), ("drain", *VERBS["drain"], "-o", "json")], ids=["view", "drain"]
 )

@@ -65,13 +65,11 @@ def test_restart_annotation(release, live, manifest, expected):
     assert outcome(manifest) == expected
 
 
-@pytest.mark.slow
 def test_snapshot_that_kept_all_annotations_shows_a_restart():
     write_snapshot((0, 9, 0), [web()], ["*"])
     assert outcome(web("1")) == ("no", [])
 
 
-@pytest.mark.slow
 def test_base_revision_excuses_only_the_same_annotation():
     write_snapshot((0, 9, 0), [web("1")])
     base = write_list("base.json", [web("1")])
@@ -79,7 +77,6 @@ def test_base_revision_excuses_only_the_same_annotation():
     assert outcome(web("2"), "--base", base)[0] != "yes"
 
 
-@pytest.mark.slow
 def test_conversion_does_not_make_a_snapshot_newer():
     write_snapshot((0, 9, 0), [web("1")])
     cli.run("snapshot", "convert", "old.json", "-o", "list.json")
@@ -88,7 +85,6 @@ def test_conversion_does_not_make_a_snapshot_newer():
     assert "StoredBy" not in Path("list.json").read_text()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "is_rejected"), [((0, 6, 0), False), ((0, 7, 0), True)])
 def test_service_account_of_a_bare_pod_is_compared_only_if_it_was_stored(release, is_rejected):
     pod = m.manifest("v1", "Pod", "tool", m.NAMESPACE, spec=m.pod_spec(100))

@@ -167,7 +167,7 @@ EXPLAINED = [
 
 
 class TestExplain:
-    @pytest.mark.slow
+    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
     def test_absent_kind_is_a_caveat_only_if_the_pod_depends_on_it(self, load, objects, candidate, expected):
         answer = explain_pod(load(*NODES, *objects), made(candidate))
@@ -258,7 +258,6 @@ class TestManyPods:
     def test_absent_pdbs_are_a_caveat_if_drain_evicts_pods(self, load, objects, expected):
         assert absent_kinds(drain(load(*NODES, *objects), DrainQuestion(nodes=["a"])).cluster) == expected
 
-    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("change", "expected"),
         [

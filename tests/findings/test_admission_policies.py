@@ -62,7 +62,7 @@ def test_verdict(run_on, resource, expression, expected):
     assert gate(run_on, policy("p", [resource], expression)) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate"])
 @pytest.mark.parametrize(("resource", "stage"), [("deployments", "apply"), ("pods", "create")])
 def test_denial_names_its_stage_and_validation(run_on, question, resource, stage):
@@ -87,7 +87,6 @@ def test_parameters_come_from_the_release(run_on, maximum, expected):
     assert gate(run_on, policies, [WEB, parameters]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expression", "expected"),
     [
@@ -112,7 +111,7 @@ def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on)
     assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manifest", "expression", "expected"),
     [
@@ -206,7 +205,6 @@ def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flag
     assert exit_code("explain", "m.json", "-c", "s.json", "--strict-caveats") == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "action", "expected"), [("other", "Deny", DENIED), ("other", "Allow", YES), ("limits", "Deny", YES)]
 )

@@ -90,7 +90,6 @@ def test_priority_option_stays_hypothetical(command):
     assert (report["verdict"], weights(report)) == ("yes", [])
 
 
-@pytest.mark.slow
 def test_gate_judges_a_patch_but_not_the_handwritten_cluster():
     cluster = [*CLUSTER, web(priority=5)]
     Path("patch.json").write_text(json.dumps(web(priority=7)))
@@ -118,7 +117,6 @@ def test_only_gate_demands_complete_classes_and_volumes(sketch, completion):
     assert cli.ask("simulate --strict-caveats", CLUSTER, [sketch, web()]).exit_code == 0
 
 
-@pytest.mark.slow
 def test_input_that_may_hide_the_default_class_gives_an_unknown():
     pod = m.pod("ledger", m.pod_spec(1000, nodeName="a1", priorityClassName="standard", priority=10))
     pod["metadata"] |= {"uid": "1", "resourceVersion": "1", "creationTimestamp": "2026-01-01T00:00:00Z"}

@@ -48,7 +48,6 @@ def test_uncounted_pods_cure_no_lack_of_resources(command, cluster, release, exi
     assert strict(command, cluster, release).exit_code == exit_code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "errors"), [(9000, 0), (100, 1)])
 def test_junit_agrees_with_the_exit_code(cpu, errors):
     assert f'errors="{errors}"' in strict("gate", [], [web(cpu), FLEET], "-o", "junit").stdout

@@ -58,7 +58,7 @@ STATES = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", STATES)
 def test_release_depends_on_a_working_control_plane(run_on, name):
     objects, weight = STATES[name]
@@ -66,7 +66,7 @@ def test_release_depends_on_a_working_control_plane(run_on, name):
     assert weights(json.loads(out)) == [weight] * bool(weight)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("stopped", [SCHEDULER, MANAGER])
 def test_every_command_has_the_check(run_on, command, stopped):
     leases = [s.lease(name, 20 * (name == stopped)) for name in (SCHEDULER, MANAGER)]

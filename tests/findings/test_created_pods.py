@@ -60,7 +60,6 @@ def caveat_counts(summary):
     return codes.count("multi-attach"), codes.count("namespace-node-selector")
 
 
-@pytest.mark.slow
 def test_explain_warns_of_multi_attach_and_namespace_node_selector(cluster, manifests):
     assert [caveat_counts(answer.cluster) for answer in explain(cluster, *manifests)] == [(1, 1), (1, 1)]
 

@@ -27,7 +27,6 @@ def drain(run_on, objects, *flags):
     return outcome(run_on, "drain", [*BASE, *objects], [], *flags)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", [{}, {"medium": "Memory"}])
 def test_empty_dir_is_a_note_unless_its_data_must_be_kept(run_on, source):
     web = live_deployment(spec=with_empty_dir(**source))
@@ -49,14 +48,12 @@ def test_empty_dir_of_a_pod_that_stays_or_has_finished_does_not_count(run_on):
     assert drain(run_on, objects, KEEP_DATA) == YES
 
 
-@pytest.mark.slow
 def test_daemon_set_pod_blocks_unless_it_is_ignored(run_on):
     assert drain(run_on, [AGENT, agent_pod()], KEEP_DAEMON_SETS) == REFUSED
     assert drain(run_on, [AGENT, agent_pod()], "--ignore-daemonsets=true") == YES
     assert drain(run_on, live_deployment(), KEEP_DAEMON_SETS) == YES
 
 
-@pytest.mark.slow
 def test_pod_of_a_deleted_daemon_set_needs_force(run_on):
     other = m.workload("DaemonSet", "other", m.pod_spec(10, nodeSelector={m.HOSTNAME: "none"}))
     custom = custom_pod(AGENT | {"apiVersion": "apps.kruise.io/v1alpha1"}, "custom", "a1")

@@ -31,7 +31,7 @@ def guard(resources=("pods/eviction",), name="guard.example.com", kind="Validati
     return webhook(kind, name, "shop/guard", "", list(resources), **fields)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_eviction_webhook_leaves_every_drain_open(run_on, question):
     assert outcome(run_on, question, [*BASE, *live_deployment(), guard()]) == (2, {"eviction-webhook"})
@@ -64,7 +64,7 @@ def test_eviction_webhook_has_no_say_without_evictions(run_on):
     assert outcome(run_on, "simulate", cluster, [PROBE], "--remove-node", "a1") == YES
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", [*DRAINS, "survives"])
 def test_pod_of_an_unknown_controller_may_not_be_replaced(run_on, question):
     cluster = [*BASE[:3], *BASE[4:], *live_deployment()]
@@ -80,21 +80,20 @@ def test_pdb_of_an_unknown_controller_blocks_and_the_fix_names_its_resource(run_
     assert "Ledger books" in report["deadlocks"][0]["nextStep"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["simulate", "gate", "capacity", "plan"])
 def test_gated_pods_are_checked_as_if_released(run_on, question):
     assert outcome(run_on, question, BASE, [m.deployment("api", 2, SPEC | GATES)]) == (2, {"foreign-gate"})
     assert report_of(run_on, question, BASE, [m.deployment("api", 2, HUGE | GATES)])[1]["verdict"] == "no"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_replacement_gets_the_gate_of_its_template(run_on, question):
     cluster = [*BASE, *live_deployment(spec=SPEC | GATES, pod_spec=SPEC)]
     assert outcome(run_on, question, cluster) == (2, {"foreign-gate"})
 
 
-@pytest.mark.slow
 def test_pod_that_is_gated_in_the_input_stays_gated(run_on):
     _, report = report_of(run_on, "simulate", [*BASE, m.pod("queued", SPEC | GATES)])
     assert report["cluster"]["alreadyPending"] == ["shop/queued"]
@@ -188,7 +187,6 @@ def test_suspended_job_is_unknown_only_if_something_starts_it(run_on, labels, ex
     assert outcome(run_on, "gate", BASE, [job]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manager", "expected"), [("example.com/runner", (2, {"foreign-suspend"})), ("kubernetes.io/job-controller", YES)]
 )

@@ -112,7 +112,7 @@ def test_expectation_agrees_with_the_verdict(route, minutes, passes):
     assert [row["passed"] for row in rows] == [passes]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["drain", "upgrade", "gate", "upgradable"])
 def test_accepted_blocker_fails_nothing(route):
     assert ROUTES[route](cluster(20)).run("--allow-caveat", CODE).report["verdict"] == "yes"

@@ -70,7 +70,7 @@ def weights(report, code):
     return {finding["weight"] for finding in report["findings"] if finding["code"] == code}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
@@ -116,7 +116,7 @@ def test_blocked_workload_names_the_stage_and_the_object(report_of, code, stage,
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate", "sweep", "explain", "preempt", "capacity", "plan"])
 def test_no_from_the_simulation_is_a_finding_too(report_of, command):
     _, report = report_of(command, Input([], [m.pod("huge", m.pod_spec(64_000))]))
@@ -148,7 +148,7 @@ def test_namespace_is_not_proven_missing_by_a_partial_list(run_on):
     assert weights(json.loads(out), "namespace-missing") == {"unknown"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
@@ -170,14 +170,13 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
     assert report_of("simulate", Input(cluster, [update]), "--strict-caveats")[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
 def test_job_that_a_disruption_would_fail_blocks_the_gate(run_given, expectations, backoff_limit, expected):
     assert run_given("gate", Input(job(backoff_limit), [PROBE]), expectations=expectations)[0] == expected
 
 
-@pytest.mark.slow
 def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):
     failing = BLOCKERS["pod-security"][0]
     failures = ElementTree.fromstring(run_given("gate", failing, "-o", "junit")[1]).findall(".//failure")
@@ -253,7 +252,6 @@ def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(run_given
     assert {finding.weight for finding in report.findings if finding.code == "kind-not-stored"} == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("status", "expected"), [({}, {"note"}), ({"disruptionsAllowed": 0}, set())])
 def test_preemption_reports_a_pdb_without_a_status(report_of, status, expected):
     cluster = [*web(), m.pdb("web", maxUnavailable=1) | {"status": status}, m.priority_class("urgent", 1000)]

@@ -41,7 +41,7 @@ PARTIAL = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_no_pending_pods_is_unknown(in_tmp_path, command, items, code):
@@ -57,7 +57,7 @@ def test_input_that_covers_the_question_passes_in_strict_mode(in_tmp_path, items
     assert cli.run("explain", *export(items), *flags, "--strict-caveats").report["verdict"] == "yes"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_shrink_names_no_node_unless_the_caveat_is_allowed(in_tmp_path, items, code):
     with pytest.raises(cli.NoAnswerError, match=f"--allow-caveat {code}"):
@@ -114,7 +114,7 @@ DISRUPTIONS = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", DISRUPTIONS)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, code):
@@ -134,7 +134,6 @@ def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text
     assert answer(*question(text), *export(items), "--strict-caveats")[:2] == (0, "yes")
 
 
-@pytest.mark.slow
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
     write_list("c.json", NODES)
     assert "Cannot tell" not in answer("drain", "n1", "-c", "c.json")[3]
@@ -160,7 +159,7 @@ def test_export_without_pvcs_fails_nothing_that_needs_them(in_tmp_path, text):
     assert answer(*question(text), *export([*WITH_CLAIM, OTHER_CLAIM]))[:3] == (1, "no", "✗")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "text",
     [
@@ -211,7 +210,7 @@ def test_continue_token_null_is_no_token(in_tmp_path, token, verdict):
     assert answer("explain", *export(COMPLETE), "-c", "more.json")[1] == verdict
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", ["simulate -f new.json", "explain new.json", "capacity new.json", "drain n1"])
 @pytest.mark.parametrize("status", ["False", "Unknown", "True"])
 def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, status):

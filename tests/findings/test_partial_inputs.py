@@ -82,7 +82,7 @@ def test_every_command_reports_partial_input_caveat(run, command, code):
     assert (f'"code": "{code}"' in result.out) == (command != "plan --shrink")  # which refuses to make a report
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", [*PARTIAL, "directories-left-out", "whole"])
 def test_caveat_survives_a_chain_of_conversions(run, code):
     source = code

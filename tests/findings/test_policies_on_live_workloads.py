@@ -76,7 +76,7 @@ def test_omitted_field_is_decided(form, kind, spec, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["dump", "snapshot"])
 @pytest.mark.parametrize(("prefix", "expected"), [("mirror.", {"blocker"}), ("example.", set())])
 def test_parameter_is_decided(form, prefix, expected):
@@ -164,7 +164,6 @@ def test_missing_cel_library_gives_an_unknown(monkeypatch):
     assert weights("drain", "a1") == weights("check") == {"unknown"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kept", "resource", "expression", "expected"),
     [
@@ -181,7 +180,7 @@ def test_failed_list_counts_if_its_counterpart_was_read(kept, resource, expressi
     assert weights("drain", "a1") == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "field"),
     [("runtimeclasses.node.k8s.io", "runtimeClassName"), ("priorityclasses.scheduling.k8s.io", "priorityClassName")],

@@ -38,7 +38,7 @@ def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
     assert [entry["cause"]["code"] for entry in result.report["blocked"]] == ["old-pod-terminating"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("minutes", "exit_code"), [(20, 2), (0, 0)])
 @pytest.mark.parametrize("phase", ["Failed", "Running"])
 def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code):
@@ -68,7 +68,6 @@ def rollout(minutes):
     return [*BASE, s.LIVE, s.LIVE_RS, old_set, s.pod("web-1", old_set), new_pod]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("minutes", "completes"), [(8, False), (0, True)])
 def test_rollout_that_waits_for_a_slow_pod_is_not_said_to_complete(minutes, completes):
     text = screen(Case("simulate", rollout(minutes)))
@@ -128,7 +127,6 @@ def test_multi_attach_event_does_not_count_on_the_node_of_the_volume(cordoned, i
     assert all(finding["code"] != "recorded-start-failure" for finding in report["findings"]) == is_repaired
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_job", [True, False])
 def test_empty_volume_for_a_job_is_conditional(is_job):
     spec = s.with_pvc("gone")
@@ -149,7 +147,6 @@ def waiting_for_karpenter(state, spec):
     return [deployment, replica_set, controller, large, large_set, s.unschedulable("big", large_set)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("state", "is_unexplained"), [("CrashLoopBackOff", False), (None, True)])
 def test_crash_of_the_autoscaler_explains_the_wait_for_a_node(state, is_unexplained):
     release = [m.deployment("karpenter", 1, karpenter_spec(2))]

@@ -32,7 +32,7 @@ def tainted(name, taint):
     return m.node(name) | {"spec": {"taints": [taint]}}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("node", "fields", "is_reported"),
@@ -50,7 +50,6 @@ def test_release_reports_nodes_that_a_daemon_set_may_miss(run_on, question, node
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 def test_release_fails_if_taints_keep_a_daemon_set_off_all_its_nodes(run_on, question):
     agent = m.workload("DaemonSet", "agent", SPEC | {"nodeSelector": {"pool": "batch"}})

@@ -34,7 +34,7 @@ def gate(run_on):
     return run
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_in_release", [True, False])
 @pytest.mark.parametrize("kind", CASES)
 def test_pruned_object_blocks_only_while_a_workload_needs_it(gate, kind, is_in_release):

@@ -24,7 +24,7 @@ def webhook(**fields):
     return m.manifest("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "bind", webhooks=webhooks)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manifests", "exit_code", "weights"),
     [

@@ -114,7 +114,6 @@ def test_any_reason_of_pods_that_never_ran_is_a_rejection(run_on):
     assert [finding["code"] for finding in recorded(out)] == ["recorded-start-failure"]
 
 
-@pytest.mark.slow
 def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on):
     objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
     assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
@@ -122,7 +121,6 @@ def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on
     assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, None])
 def test_displaced_pods_depend_on_the_node_that_they_would_move_to(run_on, expectation):
     objects = [*BASE[:-4], *BASE[-3:], s.node("a2"), s.pod("old-1", s.deployment("old")[1], on="a2"), LIVE, LIVE_RS]
@@ -213,7 +211,7 @@ def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, reco
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [

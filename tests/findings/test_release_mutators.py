@@ -11,7 +11,6 @@ MUTATED = (2, {"mutation-unknown"})
 WEB = m.deployment("web", 2, SPEC)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("api_version", "kind", "spec", "expected"),
     [

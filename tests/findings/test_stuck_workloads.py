@@ -148,7 +148,6 @@ def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run,
     assert (done.code, done.out[0]) == (1, "✗")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", UNCERTAIN)
 def test_state_that_may_be_intended_is_an_unknown(run, name):
     path = cluster_file(UNCERTAIN[name])
@@ -277,7 +276,7 @@ def fixes_in(run, *arguments):
     return [fix for item in report.get("items", [report]) for fix in item["fixes"]] + report.get("fixes", [])
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("selection", [(), ("deploy/web", "-n", "shop")], ids=["all", "named"])
 @pytest.mark.parametrize("refusal", REFUSALS_ON_RECORD)
 def test_more_nodes_do_not_fix_a_refusal_that_only_the_cluster_has_recorded(run, refusal, selection):
@@ -293,7 +292,6 @@ def test_later_replicas_of_a_stateful_set_do_not_stand_in_for_its_recorded_refus
     assert [fix for fix in fixes_in(run, "explain", "-c", path) if fix["helps"]] == []
 
 
-@pytest.mark.slow
 def test_more_nodes_do_not_finish_a_rollout_whose_pod_is_not_ready(run):
     web, replica_set = s.deployment("web", 4, TOO_LARGE_TOGETHER, conditions=STALLED)
     path = cluster_file([web, replica_set, s.pod("web-1", replica_set, ready=False)])

@@ -27,7 +27,7 @@ def weight(request, monkeypatch):
     return request.param
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, command, weight):
     code, out = run_on(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
     report = json.loads(out)

@@ -115,7 +115,6 @@ def test_template_that_does_not_roll_is_tried(run_on, kind, fields, cpu, quota):
     assert result_of(run_on, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == (0, expected)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("suspend", "expected"), [(False, 1), (True, 2)])
 def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
     def cron_job(cpu):
@@ -139,7 +138,7 @@ def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
         )[0] == code, result[1]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tolerates", [True, False])
 def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])

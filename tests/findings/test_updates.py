@@ -61,7 +61,6 @@ def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
 REDACT = "--redact", "names"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "fields", "expected"),
     [(80, {"newerField": [1]}, REJECTED), ("80", {"newerField": [1]}, (2, {"apply-may-fail"})), ("80", {}, YES)],

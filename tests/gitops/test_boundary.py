@@ -158,7 +158,7 @@ def outside():
     return write_checkout("private", DATA)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "name",
     [
@@ -183,7 +183,6 @@ def test_reference_is_refused_before_a_program_reads_it(name, outside):
 
 
 @NEEDS_KUSTOMIZE
-@pytest.mark.slow
 def test_patched_plugin_reads_only_its_own_directory(outside):
     def files(path):
         patch = {"patch": json.dumps([{"op": "add", "path": "/envs", "value": [path]}]), "target": {"name": "a"}}

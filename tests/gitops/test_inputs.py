@@ -42,7 +42,7 @@ def test_conflict_is_an_error_unless_the_base_has_it(layout):
     assert "the base has the same copies" in render(WITH_BASE)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_identical_copies_count_once(layout):
     assert RenderedChange({}, copies(layout, deployment(), deployment())).gate()["verdict"] == "yes"

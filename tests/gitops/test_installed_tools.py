@@ -41,7 +41,6 @@ def publish(member, archive, checksums):
     archive.with_name(checksums).write_text(f"0000  other.tar.gz\n{checksum}  {archive.name}\n")
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 def test_installed_kustomize_builds_a_chart_with_the_installed_helm(tmp_path, monkeypatch):
     helm = version_of("helm", "--short")

@@ -77,7 +77,6 @@ def test_only_its_own_files_are_replaced(has_index):
     assert "did not write" in render("deploy", 2)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("path", ["out/head", "out/head/root.rendered.yaml"])
 def test_gate_fails_until_a_render_succeeds(path):
     render(WITH_BASE)

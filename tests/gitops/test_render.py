@@ -32,7 +32,7 @@ def test_new_and_unsupported_fields_are_named(resource, paths):
     assert [text.split()[0] for text in unsupported_fields(resource)] == paths
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "verdict"),
     [

@@ -139,7 +139,6 @@ def test_edit_of_an_application(files, expected):
     assert RenderedChange(base, base | files).outcome == expected
 
 
-@pytest.mark.slow
 def test_any_tag_is_pinned():
     head = write_checkout("head", root(application({"targetRevision": "v1.2"})) | WEB | OLD)
     git = ["git", "-C", head, "-c", "user.name=test", "-c", "user.email=test@example.com"]
@@ -192,7 +191,6 @@ def test_health_check_of_a_renamed_workload(spec, expected):
     assert RenderedChange(files | OLD, files | WEB).outcome == expected
 
 
-@pytest.mark.slow
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("version", "expected"), [("2.7.x", "rendered"), ("2.8.1", "invalid-spec"), ("2.x", "uncertain")]
@@ -221,7 +219,6 @@ GUARDED = {
 }
 
 
-@pytest.mark.slow
 @NEEDS_HELM
 @pytest.mark.parametrize(
     "files",
@@ -246,7 +243,7 @@ CHARTS_URL = "https://charts.example.com/stable"
 PRIVATE = repository_secret(CHARTS_URL, password="hunter2")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("repository", "secrets", "permitted", "vendored", "is_withheld"),
@@ -299,7 +296,6 @@ def test_patterns_of_source_repos(patterns, url, expected):
     assert permits_repository(patterns, url) is expected
 
 
-@pytest.mark.slow
 def test_global_project_may_permit_a_repository():
     settings = [project("*", sourceRepos=[]), config_map("argocd-cm", "argocd", globalProjects="- projectName: all")]
 
@@ -332,7 +328,6 @@ def test_reference_is_checked_without_a_download(helm, ref, expected):
     assert RenderedChange(root(), root(application(sources=sources))).outcome == expected
 
 
-@pytest.mark.slow
 @NEEDS_HELM
 def test_override_file_ignores_the_case_of_fields():
     base = root(application({"path": "chart"})) | CHART
@@ -354,7 +349,7 @@ UMBRELLA = CHART | {
 STALE_LOCK = {"chart/Chart.lock": [{"dependencies": [DEPENDENCY], "digest": "sha256:0"}]}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("files", "verdict", "reason"),
@@ -375,7 +370,6 @@ def test_chart_with_local_dependencies(files, verdict, reason):
     assert reason in json.dumps(report)
 
 
-@pytest.mark.slow
 @NEEDS_HELM
 def test_stale_lock_proves_nothing_under_flux():
     base = root(helm_release()) | UMBRELLA

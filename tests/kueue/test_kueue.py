@@ -93,7 +93,7 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [
@@ -121,7 +121,7 @@ def test_all_commands_agree_on_why_a_job_is_held(ask, objects, release, code):
     assert ask("plan -c cluster.json -f release.json --catalogue types.json", types=catalogue("a"))[0] == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("workers", "code"), [(15, 0), (16, 1)])
 def test_roles_that_the_quota_admits_must_also_fit_the_nodes_together(ask, workers, code):
     files = {"cluster": cluster(queue=q.cluster_queue(cpu=99)), "release": ray_cluster(workers)}

@@ -162,7 +162,6 @@ class TestImpersonation:
             take_snapshot(connection, NOW)
         assert "impersonate verb" in caught.value.hint
 
-    @pytest.mark.slow
     def test_impersonated_user_without_list_permission_gets_list_error(self, kubeconfig, server):
         server.always("/api/v1/nodes", status(403, "Forbidden", 'User "jane" cannot list resource "nodes"'))
         with pytest.raises(ClusterError, match="cannot list nodes"):

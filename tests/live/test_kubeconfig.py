@@ -69,7 +69,6 @@ def test_token_file_is_relative_trimmed_and_reread(kubeconfig, tmp_path, headers
         assert headers(connection)["authorization"] == f"Bearer {token}"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "expected"),
     [

@@ -28,7 +28,6 @@ def test_names_are_listed_without_objects(admin, server):
             assert seen.headers["accept"] == "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
-@pytest.mark.slow
 def test_list_beyond_the_limit_is_dropped_whole(admin, server):
     server.always(PATH.format("configmaps"), table("kube-root-ca.crt", **{"continue": "next"}))
     assert names(take(admin)) == {}

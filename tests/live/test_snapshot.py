@@ -100,7 +100,6 @@ class TestGoodServer:
         }
         assert {(entry.reason, entry.weakens) for entry in missing.values()} == {("NotServed", "")}
 
-    @pytest.mark.slow
     def test_only_get_requests_are_sent(self, admin, server):
         take(admin)
         assert {seen.method for seen in server.seen} == {"GET"}
@@ -195,7 +194,6 @@ class TestRbac:
         assert "snapshot rbac" in caught.value.hint
         assert "verbs [list]" in caught.value.hint
 
-    @pytest.mark.slow
     def test_forbidden_optional_kind_is_recorded_with_rbac_rule(self, admin, server):
         server.always(PDBS, status(403, "Forbidden", "poddisruptionbudgets.policy is forbidden"))
         snapshot = take(admin)
@@ -237,7 +235,6 @@ class TestVersions:
         claims = [obj for obj in take(admin).objects if obj.kind == "ResourceClaim"]
         assert [(claim.api_version, claim.name) for claim in claims] == [("resource.k8s.io/v1beta2", "c")]
 
-    @pytest.mark.slow
     def test_kind_served_only_in_unsupported_version_is_recorded_missing(self, admin, server):
         server.always(self.CLAIMS.format("v1"), self.NOT_FOUND)
         server.always("/apis/resource.k8s.io", Reply(200, {"versions": [{"version": "v1beta1"}]}))
@@ -323,13 +320,12 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match="GET /api/v1/pods returned 302"):
             take(admin)
 
-    @pytest.mark.slow
     def test_http_404_for_nodes_is_an_error(self, admin, server):
         server.always(NODES, TestVersions.NOT_FOUND)
         with pytest.raises(ClusterError, match="does not serve nodes"):
             take(admin)
 
-    @pytest.mark.slow
+    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(
         ("nodes", "told"),
         [

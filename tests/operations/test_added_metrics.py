@@ -53,7 +53,7 @@ UNRECORDED_METRICS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("added", UNRECORDED_METRICS.values(), ids=UNRECORDED_METRICS)
 @pytest.mark.parametrize(("maximum", "expected"), [(30, IS_UNKNOWN), (FITTING_MAXIMUM, PASSES)])
 def test_added_metric_is_unknown_only_if_the_maximum_does_not_fit(added, maximum, expected):

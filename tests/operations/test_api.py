@@ -33,7 +33,6 @@ TIE = str(TEST_DATA / "explain-tie" / "cluster.yaml")
 ANY = str(TEST_DATA / "explain-tie" / "pod.yaml")
 
 
-@pytest.mark.slow
 def test_explain_returns_node_ties_and_source_location():
     (answer,) = explain(Cluster.load(TIE), ANY)
     assert (answer.outcome, answer.selected_node) == ("Scheduled", "a")

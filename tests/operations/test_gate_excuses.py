@@ -14,7 +14,7 @@ def open_codes(result):
     return {caveat["code"] for caveat in result["simulation"]["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("edit", "code"), [({"image": "app:2"}, 1), ({"env": {"A": "b"}}, 1), ({}, 0)])
 def test_new_template_must_reach_its_pods(gate, kind, edit, code):
@@ -30,7 +30,6 @@ def test_change_that_takes_effect_passes(gate, head):
     assert gate([app("big", 2, 9000)], [head])[0].code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("image", "code"), [("app:1", 0), ("app:2", 1)])
 def test_blocker_of_a_new_template_counts(gate, image, code):
     def web(tag):
@@ -43,7 +42,7 @@ def test_blocker_of_a_new_template_counts(gate, image, code):
     assert gate([web("app:1")], [web(image), OTHER], "--no-fixes", running=[], nodes=nodes)[0].code == code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("running", "base", "expect"),
     [

@@ -40,7 +40,7 @@ def verdict(gate):
     return run
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "code"),
     [
@@ -54,7 +54,7 @@ def test_repair_must_fit(verdict, head, code):
     assert verdict([STUCK], [head], [])[0] == code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("change", [[BUMPED, CONFIG_MAP], [app("web"), CONFIG_MAP | {"data": {}}], [app("web")]])
 @pytest.mark.parametrize("events", [PRE_HOOK, POST_HOOK])
 def test_hook_that_does_not_fit_stops_any_change_of_its_release(verdict, events, change):
@@ -157,7 +157,7 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize(
     ("hook_cpu", "is_from_helm", "is_restored", "codes"),

@@ -58,7 +58,7 @@ def test_gate_without_any_input_is_a_usage_error(run, in_tmp_path):
     assert run("gate", "-c", "cluster.json", "--drain", "a1", "--base", "running.yaml").code == 2
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("annotations", "code"),
     [({}, 0), ({"helm.sh/resource-policy": "keep"}, 1), ({"argocd.argoproj.io/sync-options": "Prune=false"}, 1)],
@@ -83,7 +83,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -114,7 +114,7 @@ def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, he
     assert done.code == (expected != {"existing"})
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "change"),
     [
@@ -145,7 +145,6 @@ def test_without_a_base_an_existing_failure_counts_and_is_labeled(gate):
     assert (done.code, changes(result)) == (1, ["existing"])
 
 
-@pytest.mark.slow
 def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     homeless = m.workload("Deployment", "api", m.pod_spec(100), "nowhere")
     nodes = [*NODES, m.manifest("v1", "Namespace", "kube-system"), m.manifest("v1", "Namespace", "default")]
@@ -155,7 +154,6 @@ def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     assert gate([], [homeless], "--strict-caveats", running=[], nodes=nodes)[0].code != 0
 
 
-@pytest.mark.slow
 def test_invalid_template_fails_unless_the_base_has_it(gate):
     invalid = app("api", restartPolicy="Sometimes")
 
@@ -199,7 +197,6 @@ def custom(size):
     return m.manifest("example.com/v1", "Cache", "one", m.NAMESPACE, spec={"size": size, "from": {"name": "settings"}})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "code"),
     [([custom(1), CONFIG_MAP], 0), ([custom(2), CONFIG_MAP], 2), ([custom(1), CONFIG_MAP | {"data": {}}], 2)],
@@ -362,7 +359,7 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("taken_at", "flags", "code", "warns"),
     [
@@ -393,7 +390,7 @@ def test_stale_snapshot_warns_or_fails(run, in_tmp_path, monkeypatch, taken_at, 
     assert (done.code, "warning" in done.err) == (code, warns)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(
     ("name", "flags", "is_guessed"),
@@ -409,7 +406,7 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "expect",
     [

@@ -135,13 +135,11 @@ def test_setting_restarts_what_the_resource_owns(run, workload, owner, code):
     assert restart(run, workload, owner) == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workload", [app("logs"), stateful_set("RollingUpdate")])
 def test_restart_on_cordoned_nodes_does_not_pass(run, workload):
     assert restart(run, workload, OWNER, is_cordoned=True) != 0
 
 
-@pytest.mark.slow
 def test_restart_needs_quota_for_its_surge_pod(run):
     assert [restart(run, app("logs"), OWNER, m.quota({"pods": pods})) == 0 for pods in "39"] == [False, True]
 
@@ -162,7 +160,7 @@ def restart(run, workload, owner, *others, is_cordoned=False):
     return run("gate", "-f", head, *flags).code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("group", "kind", "code"),
     [

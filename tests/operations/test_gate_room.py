@@ -32,7 +32,7 @@ def hpa(target, maximum, load=None, minimum=2, field="averageUtilization"):
     return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec, status=status)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("others", [[], [m.workload("Deployment", "web", m.pod_spec(900, image="app:2"))]])
 @pytest.mark.parametrize(
     ("live", "edited", "expected"),
@@ -108,7 +108,6 @@ def test_custom_metric_in_the_annotations_of_v1(target, expected):
     assert verdict([WEB, live], [edited]) == expected
 
 
-@pytest.mark.slow
 def test_higher_target_frees_no_room():
     assert verdict([WEB, hpa(30, 30, 30)], [hpa(90, 30), m.deployment("api", 6, m.pod_spec(900))]) == "no"
 
@@ -134,7 +133,7 @@ def test_vpa_obeys_a_limit_range_of_type_pod(bound, recommended, policy, expecte
     assert verdict([vpa, limits], [m.deployment("web", 1, spec)]) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("base", [[WEB], []])
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize(("cpu", "expected"), [(100, "yes"), (2000, "unknown")])

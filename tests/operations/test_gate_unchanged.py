@@ -100,7 +100,7 @@ def deploy_troubles(named_troubles):
     Path("cluster.json").write_text(json.dumps(cluster))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", TROUBLES)
 def test_trouble_stops_only_the_change_that_adds_it(check, name):
     old = TROUBLES[name]("old")
@@ -141,7 +141,6 @@ def test_later_pods_that_fail_alike_in_the_base_are_excused(check):
     assert check(revision("app:1"), revision("app:2", **absent_pool)).code == 2
 
 
-@pytest.mark.slow
 def test_object_that_helm_cannot_apply_stops_the_rest_of_its_release(check):
     rejected = [with_container("old", env={"MODE": "fast"})]
     hook = job("migrate", m.pod_spec(10), **{"helm.sh/hook": "pre-upgrade"})
@@ -158,7 +157,6 @@ def test_changed_secret_changes_the_release_that_names_it(check):
     assert check([secret, release], [secret | {"stringData": {"values.yaml": "ENC[c]"}}, release]).code == 2
 
 
-@pytest.mark.slow
 def test_document_with_a_known_repeated_key_is_evaluated(check):
     def repeated(cpu):
         return [yaml.safe_dump(app("web", cpu=cpu)) + "kind: Deployment\n"]
@@ -207,7 +205,7 @@ def checkouts(in_tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(Path.cwd()), prepend=":")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("flag", "base_flag"), [("-f", "--base"), ("-k", "--base-kustomize")])
 @pytest.mark.parametrize(
     ("head", "base", "expected"),
@@ -232,7 +230,6 @@ def test_application_may_be_new_or_deleted_but_not_mistyped(strict, checkouts, f
         assert [(bool(row["before"]), bool(row["after"])) for row in workloads] == expected
 
 
-@pytest.mark.slow
 def test_base_that_does_not_build_can_be_accepted(strict, checkouts):
     arguments = ("-k", "head/apps/broken", "--base-kustomize", "base/apps/broken")
 

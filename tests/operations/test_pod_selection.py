@@ -163,7 +163,6 @@ def test_node_added_by_manifest_does_not_fail_strict_caveats(run, verb):
     assert run(verb, *inputs([node("n9"), pod("web")]), "--strict-caveats").code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_pod_with_node_name_gets_scheduler_bypass_caveat(run, verb):
     result = run(verb, *inputs([pod("web", "n1")]))
@@ -181,7 +180,7 @@ LEFT_OUT = "pod group default/train-w is ignored, because feature gate GenericWo
 BOTH_GATES = "--feature-gates GenericWorkload=true,GangScheduling=true"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("version", "membership", "code", "told"),
@@ -311,7 +310,7 @@ def test_bound_pod_is_evaluated_as_if_recreated(run, verb, expected):
 NAMESPACE = plain("Namespace", "prod")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidates", "cluster", "missing"),
@@ -361,7 +360,6 @@ def test_wrong_api_version_error_suggests_the_correct_one(run, verb, version, ki
         assert f"Write apiVersion: {right}." in result.err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_object_in_unsupported_api_version_is_ignored_with_caveat(run, verb):
     claim = plain("ResourceClaim", "c", "resource.k8s.io/v1alpha3", spec={})

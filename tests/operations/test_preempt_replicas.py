@@ -65,7 +65,6 @@ def test_every_format_names_the_victim(option, others):
     assert "ledger" in Path("graph.dot").read_text()
 
 
-@pytest.mark.slow
 def test_daemon_set_has_victims_on_every_node():
     cluster = [*CLUSTER, m.node("a2", cpu=4000), m.pod("cache", m.pod_spec(2000, nodeName="a2"))]
     agent = m.workload("DaemonSet", "agent", m.pod_spec(3000, priorityClassName="urgent"))
@@ -100,14 +99,12 @@ def test_pending_replicas_count_by_name_in_a_list_and_in_python(kind):
         assert [victim.name for victim in report.replicas.victims] == ["ledger"]
 
 
-@pytest.mark.slow
 def test_replicas_that_a_change_adds_have_their_victims_named():
     command = f"preempt -q -n {m.NAMESPACE} deployment/kiosk --scale deployment/kiosk=3"
 
     assert "ledger" in cli.ask(command, [*CLUSTER, kiosk(1)]).text
 
 
-@pytest.mark.slow
 def test_victim_of_a_later_replica_is_checked_and_followed():
     template = {"spec": m.pod_spec(2000, restartPolicy="Never")}
     job = m.manifest("batch/v1", "Job", "ledger", m.NAMESPACE, spec={"backoffLimit": 0, "template": template})
@@ -139,7 +136,7 @@ def test_roles_of_one_pod_each_are_scheduled_together(command):
     assert cli.ask(f"{command} --strict-caveats", [*CLUSTER, m.node("a2")], [job]).exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 @pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (3, "unknown")])
 def test_members_beyond_the_minimum_of_a_gang_count(command, replicas, verdict):
@@ -152,7 +149,7 @@ def test_members_beyond_the_minimum_of_a_gang_count(command, replicas, verdict):
     assert result.report["verdict"] == verdict
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 def test_extenders_decide_about_all_replicas(command):
     with closing(Server()) as server:

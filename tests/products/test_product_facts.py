@@ -50,7 +50,7 @@ def test_every_row_has_a_source():
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 def test_gke_needs_a_quota_for_system_priorities(run_on, question):
     release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]
@@ -91,7 +91,7 @@ def service_lb():
     return [daemon_set, *(running(daemon_set, f"svclb-edge-{node}", spec, node) for node in ("a1", "a2"))]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "services", "is_taken"),
     [
@@ -120,7 +120,7 @@ def postgres(*nodes):
     return [*pods, budget("pg-primary", labels[0])]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", DRAINS)
 def test_postgres_primary_switches_over_only_if_it_has_a_replica(run_on, question):
     assert outcome(run_on, question, [*BASE, *postgres("a1", "a2")]) == YES
@@ -150,7 +150,7 @@ def test_new_postgres_cluster_gets_its_pdbs(run_on, spec, code):
 ON_A1 = {"weight": 100, "preference": {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["a1"]}]}}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_longhorn_lifts_its_pdb_and_its_pod_needs_no_other_node(run_on, question):
     labels = {"longhorn.io/component": "instance-manager"}
@@ -223,7 +223,7 @@ def gateway(class_name):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "placed", "code"),
     [
@@ -244,7 +244,6 @@ def test_only_kinds_that_may_create_uncounted_pods_are_unknown(run_on, resource,
     assert (exit_code, report["placed"]) == (code, placed)
 
 
-@pytest.mark.slow
 def test_declaring_one_kind_podless_accepts_no_other(run_on):
     kinds = [{"group": "example.com", "kind": "Dashboard", "pods": []}]
     Path("kinds.json").write_text(

@@ -19,7 +19,7 @@ def database(name, *node_names):
     return running(m.stateful_set(name, len(node_names), m.pod_spec(100), zonal=True), *node_names)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "objects", "expected"),
     [
@@ -74,7 +74,6 @@ def test_simulated_pending_pod_is_not_ready():
     assert {status["ready"] for item in report["items"] for status in item["pod"]["statuses"]} == {2}
 
 
-@pytest.mark.slow
 def test_suggest_shows_no_additional_replica_while_pods_are_pending():
     text = cli.ask("explain deploy/web -n shop --suggest", [m.node("a1"), *app("web", "a1", "", cpu=3000)]).text
 

@@ -68,7 +68,7 @@ def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
     assert " ".join(run(f"{command} -o table").stdout.split()).count("requests 3 cpu") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pod", "node_names", "codes"),
     [
@@ -114,7 +114,6 @@ def test_scenario_that_cannot_run_has_a_finding(run):
     assert (report["verdict"], open_codes(report)) == ("unknown", {"scenario-failed"})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fields", [{}, {"runtimeClassName": "absent"}, {"serviceAccountName": "absent"}])
 def test_list_has_the_findings_that_make_it_uncertain(run, fields):
     release = m.as_list([web("1", 1, **fields), m.deployment("b", 1, m.pod_spec(100))])

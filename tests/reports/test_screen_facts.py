@@ -24,7 +24,6 @@ def screen(command, cluster, release=(), **files):
     return " ".join(cli.run(*case.arguments).stdout.split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("allowed", [0, 1])
 def test_headline_of_preempt_names_a_violated_pdb(allowed):
     pdb = m.pdb("web", maxUnavailable=allowed) | {"status": {"disruptionsAllowed": allowed}}
@@ -40,7 +39,7 @@ def test_preemption_policy_is_quoted_only_in_the_event():
     assert screen("preempt --dry-run -o wide", cluster, [URGENT]).count("not eligible") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_bare", [True, False])
 def test_gate_says_that_a_preempted_pod_is_lost(is_bare):
     victim = [s.pod("web", spec=m.pod_spec(3000))] if is_bare else app("web", "a1", cpu=3000)
@@ -58,7 +57,6 @@ def test_ignoring_pending_pods_is_offered_only_beside_another_request(release):
     assert ("--ignore-pending" in text) is bool(release)
 
 
-@pytest.mark.slow
 def test_gate_does_not_offer_to_accept_an_invalid_manifest():
     assert "--allow-caveat" not in screen("gate", [m.node("a1")], [web() | {"metadata": {"name": "Web_1"}}])
 

@@ -196,7 +196,7 @@ def test_unready_replica_below_the_partition_counts_toward_max_unavailable(ask, 
     assert ask(f"{SIMULATE} --kubernetes-version {version}", c=cluster, r=[db(3, tag=2, **fields)])[0] == code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("policy", "unready", "code"),
     [("OrderedReady", [0], 1), ("OrderedReady", [1, 2], 1), ("OrderedReady", [2], 0), ("Parallel", [0], 0)],

@@ -111,7 +111,7 @@ def test_force_with_server_side_apply_depends_on_the_version(ask, force, expecte
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("mark", [annotated, labeled])
 @pytest.mark.parametrize(
     ("option", "value", "expected"), [("reconcile", "disabled", 1), ("ssa", "Ignore", 1), ("ssa", "IfNotPresent", 0)]
@@ -121,7 +121,7 @@ def test_flux_skips_an_object_for_its_live_metadata(ask, mark, option, value, ex
     assert ask(SIMULATE, cluster=cluster, chart=[deployment("old", 1), web()])[0] == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("mark", "entries", "expected"),
     [
@@ -192,7 +192,6 @@ def test_directories_assign_objects_and_a_patch_keeps_their_order(ask, tmp_path)
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("claim_owner", "user_owner", "expected"), [("b", "b", 0), ("a", "b", 1), ("b", "a", 1)])
 def test_pvc_and_its_first_pod_need_the_same_kustomization(ask, claim_owner, user_owner, expected):
     chart = [kustomization("a", wait=True), kustomization("b", "a"), member(web(1), "a"), member(job("1"), "b")]
@@ -212,7 +211,6 @@ def test_kustomization_forces_its_objects(ask, force, expected):
     assert ask(STRICT, cluster=[*CLUSTER, job("1") | COMPLETE], chart=chart)[0] == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("prune", "expected"), [(True, 0), (False, 1)])
 def test_kustomization_may_not_prune(ask, prune, expected):
     chart, base = ([kustomization("apps", prune=prune), member(obj, "apps")] for obj in (web(), deployment("old", 3)))

@@ -61,7 +61,6 @@ def test_live_objects_show_which_tool_runs_helm_hooks(ask, marker, expected):
     assert ask(SIMULATE, cluster=cluster, chart=[wave(web(), 0), install_hook])[0] == expected
 
 
-@pytest.mark.slow
 def test_unhealthy_wave_blocks_later_waves(ask):
     chart = [
         wave(deployment("c", 1), 10),
@@ -74,7 +73,6 @@ def test_unhealthy_wave_blocks_later_waves(ask):
     assert blockers(report) == {"b": ("unschedulable", None), "c": ("sync-wave", "b"), "migrate": ("sync-wave", "b")}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("number", "expected"), [(-1, 1), (0, 0), (1, 0)])
 def test_wave_cannot_use_the_capacity_that_a_later_wave_frees(ask, number, expected):
     chart = [web(1), wave(deployment("api", 2), number)]
@@ -129,7 +127,6 @@ def test_quota_is_raised_in_its_own_step(ask, events, expected):
     )
 
 
-@pytest.mark.slow
 def test_limit_range_applies_to_the_pods_of_its_step(ask):
     limits = {
         "limits": [{"type": "Container", "defaultRequest": {"example.com/x": "1"}, "default": {"example.com/x": "1"}}]
@@ -187,14 +184,13 @@ def test_waves_are_pruned_in_reverse(prune):
     assert prune([wave(deployment("old", 3), 1), wave(deployment("gone", 1), -1)], [web()])[0] == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("events", "expected"), [("pre-install", 1), ("post-install", 0)])
 def test_pre_hook_runs_before_pruning(prune, events, expected):
     chart = [web(1), annotated(job("2"), {"helm.sh/hook": events})]
     assert prune([deployment("old", 3)], chart)[0] == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("legacy", (1, True))])
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("legacy", "shop")]
@@ -257,7 +253,7 @@ APPLICATION = ("argoproj.io/v1alpha1", "Application")
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [

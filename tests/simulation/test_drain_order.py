@@ -44,7 +44,6 @@ def test_replacement_order_does_not_depend_on_drained_node_names(ask, first, sec
     assert result == (0, {"api-0": "a", "web-0": "b"})
 
 
-@pytest.mark.slow
 def test_stateful_set_pod_on_an_unreachable_node_is_not_replaced(ask):
     lost = node("old", "z1", cpu="8") | {"spec": {"taints": [UNREACHABLE]}}
     assert placements(ask, "old", [lost, node("a", "z2"), stateful("db-0", "old")]) == (1, {"db-0": None})
@@ -72,7 +71,7 @@ def test_scale_delete_or_priority_after_a_drain_affects_replacements(ask, change
     assert {p["name"]: p["detail"]["pod"]["priority"] for p in report["pods"]} == priorities
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
 def test_rollout_during_a_drain_does_not_restart_the_grace_period(ask, kind):
     old = workload(kind, "web", 2)

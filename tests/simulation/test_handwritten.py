@@ -102,7 +102,7 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
     )
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "gate"])
 @pytest.mark.parametrize(
     ("nodes", "spec", "path"),
@@ -186,7 +186,6 @@ def test_workload_whose_pods_are_refused_never_passes(command, objects):
     assert report_from_yaml(command, [node(), *objects])["verdict"] != "yes"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("min_available", "victim"), [(0, "low"), (1, "middle")])
 def test_preemption_uses_the_computed_status_of_a_pdb(min_available, victim):
     pods = [m.pod(name, m.pod_spec(2000, nodeName="a", priority=i)) for i, name in enumerate(("low", "middle"))]
@@ -202,7 +201,7 @@ def test_exported_objects_stay_as_they_are():
     assert Cluster.load(path).objects == load([path]).objects
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["yaml", "json", "list"])
 @pytest.mark.parametrize(
     "fields", [{"spec": {"taint": []}}, {"status": {"capacity": SIZE, "alocatable": SIZE}}, {"labels": {"a": "b"}}]
@@ -239,7 +238,6 @@ def test_mistyped_node_name_makes_the_answer_unknown():
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("classes", "verdict"), [([], "unknown"), ([m.priority_class("own", 1)], "yes")])
 def test_victim_needs_a_known_priority(classes, verdict):
     victim = m.pod("victim", m.pod_spec(4000, nodeName="a", priorityClassName="own"))

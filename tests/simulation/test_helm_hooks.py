@@ -29,7 +29,7 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
     assert report["load"][0]["after"]["requested"] == 3000
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
@@ -46,7 +46,6 @@ def test_parallel_hook_pods_may_run_one_after_another(ask):
     assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), helm_hook("pre-install", "3", parallelism=3)])[0] == 0
 
 
-@pytest.mark.slow
 def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     chart = [
         web(),
@@ -60,7 +59,7 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     assert ask("gate gate.json -f chart.json -c cluster.json", gate=gate)[0] == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
@@ -69,13 +68,11 @@ def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, 
     assert ask(f"{SIMULATE} --rollout {rollout}", cluster=[*RUNNING, done], chart=chart)[0] == expected
 
 
-@pytest.mark.slow
 def test_old_pods_are_recreated_after_the_hook(ask):
     chart = [web(4), helm_hook("pre-upgrade", "1")]
     assert scheduled(ask(f"{SIMULATE} --rollout recreate", cluster=RUNNING, chart=chart)[1])["web"] == 4
 
 
-@pytest.mark.slow
 def test_pre_hook_cannot_use_a_pvc_of_the_release(ask):
     size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": size}
@@ -120,7 +117,7 @@ def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
     assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[helm_hook("test", "9")])[0] == 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)])
 def test_hooks_in_a_replay_are_a_caveat(ask, events, has_caveat):
     report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[helm_hook(events), web()])[1]

@@ -243,7 +243,6 @@ def test_hook_sees_a_replica_only_in_its_turn(answer, register):
     assert report["workloads"][0]["blockedBy"]["code"] == "queued"
 
 
-@pytest.mark.slow
 def test_fix_is_not_offered_if_the_fixed_pod_is_held(answer, register):
     def changed_fields():
         report = answer("explain pod.json --suggest", pod=pod("new", cpu="5"))[1]

@@ -10,7 +10,7 @@ RUNNING = [*NODES, replica("w1", "a", cpu="1", labels=WEB), replica("w2", "b", c
 ZEROS = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("budget", "blocks"),
     [
@@ -74,7 +74,7 @@ def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
     assert ask(f"{command} -c c.json", c=[*RUNNING, quota], g=scenario({"survives": {"nodes": 1}}))[0] == code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"])
 def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command):
     files = {
@@ -140,7 +140,7 @@ def test_new_pvc_gets_the_default_storage_class(ask, command, mode, volume):
     assert ask(f"{command} m.json -c c.json", c=[*NODES, default_class(mode)], m=release)[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 def test_reapplied_pvc_keeps_its_zone(ask, command):
     zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["z1"]}

@@ -43,7 +43,7 @@ def weights(*values):
     return {"steps": [step for value in values for step in ({"setWeight": value}, {"pause": {}})]}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("strategy", "replicas", "peak"),
     [

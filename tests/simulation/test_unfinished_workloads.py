@@ -71,7 +71,6 @@ def test_unfinished_rollout_that_would_get_stuck_is_a_caveat(ask, build, cpu, st
     assert (code, "workload-unfinished" in caveats(report)) == (0, stuck)
 
 
-@pytest.mark.slow
 def test_unfinished_rollout_is_a_caveat_only_if_the_change_affects_it(ask):
     cluster = [m.node("a1", cpu=2000), m.node("b1"), *deployment("b1")[1]]
     assert "workload-unfinished" not in caveats(ask(SIMULATE, c=cluster, m=m.pod("other", OLD))[1])

@@ -78,7 +78,7 @@ DEVICE_CLASS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "manifest", "flags"),
     [

@@ -117,7 +117,6 @@ def test_templates_and_conditions_are_reduced(folder):
     assert "secret" not in text
 
 
-@pytest.mark.slow
 def test_names_are_redacted_consistently(folder):
     text = snapshot(folder, "convert", "cluster.json", "--redact", "names")
     assert "private" not in text

@@ -204,7 +204,7 @@ def test_unchanged_resource_restarts_nothing(name):
     assert totals(cli.ask_json("simulate", [*nodes("13Gi"), *objects], [resource]).report)[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["base", "pods"])
 @pytest.mark.parametrize(
     ("name", "path"),
@@ -236,13 +236,11 @@ def test_failing_edit_is_set_back(name, path, route):
     assert "4Gi" in [operation.get("value") for change in fixes[0]["changes"] for operation in change["patch"]]
 
 
-@pytest.mark.slow
 def test_doubtful_scale_down_frees_no_capacity():
     release = [edited("search", "nodeSets.0.count", 1), pod("large", memory="12Gi", nodeSelector={HOST: "n1"})]
     assert [entry["workload"]["name"] for entry in apply("search", release, "base").report["blocked"]] == ["large"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "path", "value"), [("rabbit", "tls.secretName", "s"), ("prometheus", "secrets", ["s"])]
 )
@@ -255,7 +253,7 @@ def test_release_must_keep_a_mounted_secret(name, path, value):
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "context", "code"),
     [
@@ -295,7 +293,6 @@ def test_node_selector_of_a_running_pod_stays(memory, codes):
     assert [gate(cluster, new, *flags, base=old).exit_code for flags in (["--base", "base.json"], [])] == codes
 
 
-@pytest.mark.slow
 def test_tls_sidecar_of_a_kafka_with_zookeeper_is_unknown():
     operators = {"userOperator": {}}, {"userOperator": {}, "tlsSidecar": SIZED}
     releases = (
@@ -305,7 +302,6 @@ def test_tls_sidecar_of_a_kafka_with_zookeeper_is_unknown():
     assert [gate(nodes("9Gi"), release).exit_code for release in releases] == [0, 2]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("revision", "placement", "code"), [("x-2", {}, 0), ("x-1", {}, 2), ("x-2", {HOST: "n0"}, 2)])
 def test_knative_may_refuse_a_revision(revision, placement, code):
     old = custom("serving.knative.dev", "Service", template=TEMPLATE | {"metadata": {"name": "x-1"}})
@@ -399,7 +395,6 @@ def test_paused_rollout_holds_back_a_new_image(paused, image, code):
     assert gate_edit(members("argoproj.io/Rollout/x", "a", "main", labels=labels), [old], [new]).exit_code == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("method", "code"), [("switchover", 1), ("restart", 0)])
 def test_postgres_switchover_refuses_an_image_with_parameters(method, code):
     new = edited("postgres", "postgresql.parameters.work_mem", "8MB")
@@ -415,7 +410,6 @@ def test_model_with_an_external_autoscaler_keeps_its_replicas(autoscaler, code):
     assert apply("model", [new], "pods").exit_code == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("image", "code"), [("app:1.0.1", 2), ("app:1.0.3", 0)])
 def test_rabbitmq_supports_no_patch_downgrade(image, code):
     [server] = members("apps/StatefulSet/x-server", "x-server-0", "rabbitmq")

@@ -28,7 +28,6 @@ def node(name, **labels):
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}}
 
 
-@pytest.mark.slow
 @given(st.sets(NAME, min_size=1), st.sets(NAME, max_size=3), st.data())
 def test_redacted_names_are_unique_and_keep_sort_order(names, owners, data):
     derivations = {}

@@ -139,7 +139,6 @@ def test_patch_keeps_the_stored_security_settings_and_references():
     assert "config-missing" in findings([*app("web", "a1", pod=container(**CONFIGURED)), *NAMES], [change])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("probe", [{"periodSeconds": 3}, {"httpGet": {"path": "/ready"}}])
 def test_part_of_an_omitted_field_is_undecided_unless_the_template_is_known(probe):
     change = strategic(main(readinessProbe=probe))
@@ -152,7 +151,6 @@ def test_omitted_schedule_is_no_error():
     assert findings([*LIVE, cron_job()], [strategic({"spec": {"suspend": True}}, "shop/cronjob/daily")]) == {}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("obj", "path", "value"),
     [
@@ -180,7 +178,6 @@ def test_update_keeps_the_name_label_of_a_job(label):
         assert ("apply-rejected" in reported) == (value != name)
 
 
-@pytest.mark.slow
 def test_object_quota_counts_manifests_and_earlier_changes():
     cluster = [*LIVE, m.storage_class(), m.quota({"persistentvolumeclaims": "1"})]
     addition = {"add-object": patched(CLAIM, metadata={"name": "more"})}
@@ -269,7 +266,6 @@ def test_strategic_patch_keeps_other_requests():
     assert findings(cluster, [strategic(main(resources={"requests": {"cpu": "1", "memory": None}}))]) == {}
 
 
-@pytest.mark.slow
 def test_merge_patch_warns_about_dropped_fields():
     question = case(app("web", "a1"), [merge(main(image="app:2", resources={"requests": {"cpu": "1"}}))])
     assert question.report()["verdict"] == "unknown"
@@ -295,7 +291,7 @@ BLOCKED = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", BLOCKED)
 @pytest.mark.parametrize(("expression", "proofs"), [("true", {"passes"}), ("false", set()), (UNDECIDED, {"assumed"})])
 def test_fix_needs_admission(command, expression, proofs):
@@ -307,7 +303,7 @@ def test_fix_needs_admission(command, expression, proofs):
     assert bool(re.search("kubectl (patch|scale|set resources) deployment", json.dumps(report))) == bool(proofs)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("exception", "is_offered"), [("false", False), ("true", True)])
 def test_fix_of_a_manifest_needs_admission(command, exception, is_offered):
@@ -325,7 +321,6 @@ def applied(manifest):
     return annotated(manifest, {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(manifest)})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifest", "field"),
     [
@@ -342,7 +337,6 @@ def test_apply_removes_an_immutable_field_only_if_kubectl_set_it(manifest, field
     assert findings([*cluster, applied(manifest)], [], [manifest]) == {}
 
 
-@pytest.mark.slow
 def test_job_template_cannot_lose_a_label():
     def labels(**values):
         return {"spec": {"template": {"metadata": {"labels": values}}}}
@@ -356,7 +350,6 @@ def test_job_template_cannot_lose_a_label():
     assert findings([*LIVE, manifest], [], [job()]) == {}  # another field manager may own it
 
 
-@pytest.mark.slow
 def test_suspended_job_can_change_only_where_it_runs():
     cluster = [*LIVE, job(suspend=True, pod=container(args=["-v"]))]
     assert findings(cluster, [], [job(suspend=True, pod=container(args=["-q"]))]) == REJECTED

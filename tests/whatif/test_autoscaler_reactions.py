@@ -238,7 +238,6 @@ def test_lower_request_that_uses_up_an_hpa_is_reported(command, maximum, weights
     assert [finding["weight"] for finding in findings if finding["code"] == "hpa-at-maximum"] == weights
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "verdict"), [("0.7.0", "unknown"), ("0.8.0", "no")])
 def test_vpa_field_that_the_snapshot_did_not_store_evicts_nothing(release, verdict):
     stored = patched(vpa("web", "9", lowerBound={"cpu": "8"}), spec={"updatePolicy": {"updateMode": "Recreate"}})

@@ -393,7 +393,6 @@ def test_capacity_of_a_daemon_set_is_a_usage_error():
         capacity([node("n1")], replica_source(workload("DaemonSet", "agent")))
 
 
-@pytest.mark.slow
 def test_stateful_set_capacity_is_limited_by_available_pvs():
     zone = {"key": ZONE, "operator": "In", "values": ["a"]}
     volumes = [

@@ -209,7 +209,6 @@ def test_simulated_growth_states_its_share():
     assert [note["code"] for note in report["findings"] if "25%" in note["message"]] == ["grown-share"]
 
 
-@pytest.mark.slow
 def test_pods_that_nothing_replaces_are_counted():
     bare = patched(app("shell", "a")[-1], metadata={"ownerReferences": None})
     report = Case("capacity --orders 1", [*pool("ab"), *TINY, bare]).report()
@@ -229,7 +228,6 @@ def test_full_pool_is_sent_to_its_autoscaler_only_below_its_limit(autoscaler, sp
     assert ("--autoscale" in step) == bool(spare)
 
 
-@pytest.mark.slow
 def test_fix_for_one_of_two_failed_scenarios_does_not_pass_the_gate():
     cluster = [*pool("ab"), *pool("cd", "other"), *singles(3000, **IN_MAIN)]
     cluster += app("web", "c", "d", cpu=3000, pod={"nodeSelector": {"pool": "other"}})

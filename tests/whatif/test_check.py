@@ -85,7 +85,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -99,7 +99,7 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert {caveat.code for caveat in twin.cluster.caveats if caveat.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
@@ -144,7 +144,6 @@ def test_job_that_is_not_retried_is_expected(tmp_path):
     assert (risks(report), report.risks[0].cause.code) == (set(), "job-fails")
 
 
-@pytest.mark.slow
 def test_single_replica_that_finds_no_node_is_not_expected(tmp_path):
     report = checked(
         tmp_path,
@@ -163,7 +162,6 @@ def test_only_the_pod_whose_node_is_closed_is_a_target(tmp_path):
     assert (risk.event, risk.effect, risk.targets, risk.running) == ("pod-deletion", "degraded", ["db-0"], 1)
 
 
-@pytest.mark.slow
 @pytest.mark.all_orders
 def test_victim_that_depends_on_the_order_still_fails_the_check(tmp_path):
     rivals = [obj for name in "pqr" for obj in app(name, "a1", cpu=1300, strategy=NO_SURGE)]
@@ -175,7 +173,6 @@ def test_victim_that_depends_on_the_order_still_fails_the_check(tmp_path):
     assert {risk.likelihood for risk in down} == {"likely", "possible"}
 
 
-@pytest.mark.slow
 def test_annotation_accepts_only_its_events(tmp_path):
     deployment, *others = FAULTS["label"][0][4:]
 
@@ -193,7 +190,6 @@ def test_annotation_accepts_only_its_events(tmp_path):
     assert {event for _, event, _ in risks(report("pod-deletion, drain"))} == {"rollout", "node-loss", "zone-loss"}
 
 
-@pytest.mark.slow
 def test_baseline_excuses_only_what_is_no_worse(tmp_path):
     degraded, down = (checked(tmp_path, *FAULTS[name][0]) for name in ("quota", "taint"))
     assert not risks(checked(tmp_path, *FAULTS["taint"][0], baseline=down))
@@ -266,7 +262,6 @@ def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mod
     assert {name for name, event, _ in risks(report) if event == "zone-loss"} == ({"web"} if spec else set())
 
 
-@pytest.mark.slow
 def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")
@@ -288,7 +283,6 @@ def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
     assert causes == {("web", True), ("api", False)}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("other_pool", "is_verified"), [("main", False), ("other", True)])
 def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(in_tmp_path, other_pool, is_verified):
     pool_key = "cloud.google.com/gke-nodepool"

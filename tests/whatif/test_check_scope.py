@@ -85,7 +85,6 @@ def test_next_run_of_a_workload_without_pods_is_tried(idle, pod, risks):
     assert [entry["tried"] for entry in report["workloads"]] == [True, True]
 
 
-@pytest.mark.slow
 def test_workload_of_another_scheduler_is_not_counted_as_coming_back():
     cluster = [*nodes(), *app("web", "a1", "b1"), *app("batch", "a1", "b1", pod={"schedulerName": "volcano"})]
     tried = {entry["workload"]["name"]: entry["tried"] for entry in Case("check", cluster).report()["workloads"]}
@@ -199,7 +198,6 @@ def test_replica_may_wait_for_an_upgrade_in_place_while_another_runs(hosts, is_p
     assert Case("drain '*' --replace --platform openshift", database(*hosts)).report()["possible"] == is_possible
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("platform", "weights"), [("eks", ["unknown"]), ("gke", [])])
 def test_upgrade_is_uncertain_if_the_pool_chooses_the_zone_of_a_volume(platform, weights):
     report = Case(f"drain general --replace --platform {platform}", database("a1")).report()
@@ -281,7 +279,6 @@ def test_pin_to_one_of_several_control_plane_nodes_is_a_risk(members, is_open):
     assert (("web", "node-loss", "down") in open_risks(report)) == is_open
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("ready", "weights"), [("True", []), ("False", ["blocker"])])
 def test_unready_member_does_not_count_for_the_quorum(ready, weights):
     *others, member = control_plane("a1", "a2", "b1")
@@ -291,7 +288,6 @@ def test_unready_member_does_not_count_for_the_quorum(ready, weights):
     assert weight(report, "control-plane-lost") == weights
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_assumed_pods_do_not_count_twice_in_a_reported_pdb(replicas):
     status = {"expectedPods": replicas, "currentHealthy": replicas, "desiredHealthy": 1}

@@ -88,7 +88,6 @@ def test_zone_drain_waves_follow_the_pdbs(zone):
     assert all(d.task is not None and d.task.node[0] != zone for d in result.pods if d.wave)
 
 
-@pytest.mark.slow
 def test_no_wave_evicts_more_pods_than_the_pdb_allows():
     result = drain(
         Session(load([str(FIXTURE)]).objects, CONFIGURATION),

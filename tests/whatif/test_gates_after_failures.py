@@ -37,7 +37,7 @@ def files(expectations, **fields):
     return {"g": gate, "w": gate | VERSION | {"kind": "Sweep", "axes": [{"seeds": [1]}]}, "k": catalogue("b")}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate g.json", "sweep w.json", "plan --catalogue k.json", "plan --shrink"])
 @pytest.mark.parametrize(
     ("objects", "mode", "expected"),
@@ -75,7 +75,7 @@ def test_zone_survival_warns_about_nodes_without_a_zone(ask, unit, expected):
     assert codes(report) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("running", "mode", "lost"),
     [
@@ -116,7 +116,6 @@ def test_pod_on_an_unreachable_node_is_not_healthy_for_its_pdb(ask):
     assert ask("drain b -c c.json --remove-node a --fail-mode unreachable")[0] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("check", [{"maxNewNodes": 0}, {"nodesNeeded": {"shape": "like=a", "atMost": 0}}])
 def test_node_count_checks_fail_if_pods_exceed_the_quota(ask, check):
     release = workload("Deployment", "web", 3)
@@ -134,7 +133,7 @@ def test_nodes_needed_follows_a_rollout_that_advances_one_pod_at_a_time(ask, at_
     assert ask("gate g.json -c c.json -f m.json", c=cluster, m=new, g=gate)[0] == code
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", set()), ("6", {"kind-absent"})])
 @pytest.mark.parametrize(
     "check",

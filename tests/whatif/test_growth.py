@@ -107,7 +107,6 @@ def test_overview_reports_the_growth_that_a_gate_passes(cluster, percent, cause,
     assert [(entry["during"], entry["cause"]["type"]) for entry in failed["blocked"]] == [("growth", cause)]
 
 
-@pytest.mark.slow
 def test_attach_limits_run_out():
     drivers = [{"name": m.storage_class()["provisioner"], "nodeID": "id", "allocatable": {"count": 2}}]
     csi_nodes = [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": drivers}) for name in "ab"]
@@ -139,7 +138,6 @@ def test_a_limit_of_one_workload_does_not_hide_the_free_capacity():
     assert (pool["growth"]["percent"], pool["growthUntilFull"]) == (0, 100)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("node", "verdict"), [("a", "no"), ("b", "yes")])
 def test_changes_that_strand_a_pod_leave_no_growth(node, verdict):
     cluster = [*NODES, *small("web", 2), *small("pinned", 1, nodeSelector={m.HOSTNAME: "a"})]

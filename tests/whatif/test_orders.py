@@ -22,7 +22,6 @@ def finding(report, code):
     return match
 
 
-@pytest.mark.slow
 def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[LARGE, SMALL])
     unknown = finding(report, "order-dependent")
@@ -43,7 +42,6 @@ def test_release_that_fits_in_every_order_passes(ask):
     assert ask(f"simulate -c c.json -f m.json {STRICT}", c=ROOMY, m=[SMALL, LARGE])[0] == 0
 
 
-@pytest.mark.slow
 def test_release_that_fits_in_no_order_is_a_plain_no(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN[:1], m=[LARGE, SMALL])
     assert (report["verdict"], unknown_codes(report)) == ("no", set())
@@ -57,14 +55,13 @@ def test_orders_sets_the_count_and_results_are_deterministic(ask):
     assert " of 25 simulated runs" in finding(reports[0], "order-dependent")["message"]
 
 
-@pytest.mark.slow
 def test_priority_does_not_protect_a_pod_that_cannot_preempt(ask):
     urgent = m.deployment("large", 1, m.pod_spec(3500, priorityClassName="urgent"))
     cluster = [*UNEVEN, m.priority_class("urgent", 1000, preemptionPolicy="Never")]
     assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=[urgent, SMALL])[1]) == {"order-dependent"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "expectations"),
     [
@@ -144,7 +141,7 @@ def test_volume_that_cannot_end_up_in_the_wrong_zone_passes(ask):
         assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=database(zones))[1]) == set()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_size", "expected"), [(3, {"order-dependent"}), (9, set())])
 def test_cluster_autoscaler_may_draw_any_of_equal_groups(ask, max_size, expected):
     nodes = [m.node(zone, zone) for zone in "ab"]
@@ -168,7 +165,7 @@ def spread_over_zones(**fields):
     return [*(m.node(zone, zone) for zone in "abc"), *on_nodes(web, *"abc")]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "chosen"),
     [
@@ -190,7 +187,6 @@ def test_unchosen_fail_mode_is_unknown_only_if_the_modes_disagree(ask, command, 
     assert unknown_codes(ask(f"{command} -c c.json", c=spread_over_zones(nodeTaintsPolicy="Honor"))[1]) == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("zones", "expected"), [("abc", {"fail-mode-assumed"}), ("aabbcc", set())])
 def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, zones, expected):
     extra_nodes = [m.node(f"extra-{zone}", zone) for zone in "abc" if zones.count(zone) > 1]

@@ -78,7 +78,6 @@ def test_unpickled_session_makes_the_same_decisions(seed, options):
     assert len(here.cluster.pods.classes) == len(there.cluster.pods.classes)
 
 
-@pytest.mark.slow
 def test_unpickled_session_reuses_its_pod_classes():
     rng = random.Random(1)
     configuration = load_configuration(None, DEFAULT, feature_gates(DEFAULT, {}), IN_TREE)

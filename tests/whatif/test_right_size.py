@@ -203,7 +203,7 @@ def test_higher_memory_can_take_the_saving():
     assert (both["nodes"], both["limitingResource"]) == (4, "memory")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("cpu", [2100, 1000], ids=["this rollout", "the next rollout"])
 def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     web = app("web", "a1", cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
@@ -223,7 +223,7 @@ def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     assert len(case(SHRINK, [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("resized", "findings"), [("db", ["right-size-placement"]), ("web", [])])
 def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findings):
     objects = [*app("web", "a2"), *app("db", "a1"), m.pdb("db", maxUnavailable=0), vpa(resized, "300m")]
@@ -247,7 +247,6 @@ def test_requests_that_keep_every_spare_node_are_not_offered():
     assert (sizes, report["fixes"]) == ([1, 4], [])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "blocked"), [("5", ["other"]), ("600m", [])])
 def test_count_fails_if_the_rollout_of_another_workload_is_stuck(cpu, blocked):
     objects = [*app("web", "a1"), *app("other", "b1"), vpa("other", cpu)]

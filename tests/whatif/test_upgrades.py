@@ -72,7 +72,6 @@ def test_surge_and_drain_steps_follow_the_platform_defaults(ask, platform, flags
     assert report["load"][0]["after"] == report["load"][0]["before"]
 
 
-@pytest.mark.slow
 def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     karpenter = node("k1", "k", labels={"karpenter.sh/nodepool": "spot", "pool": "web"})
     _, report = ask(UPGRADE, c=[*pool("eks", "a1 b1"), *pool("eks", "c1", "db"), karpenter])
@@ -80,7 +79,7 @@ def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     assert pools == [("db", "eks", 1), ("spot", "generic", 1), ("web", "eks", 2)]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("zone", "abc")
 @pytest.mark.parametrize(("platform", "code", "surge"), [("aks", 1, 3), ("eks", 0, 3), ("gke", 0, 1)])
 def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, surge):
@@ -89,7 +88,6 @@ def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, 
     assert ("until the node is upgraded" in report["upgrade"]["consequence"]) == bool(code)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key", ["kubernetes.io/hostname", "topology.topolvm.io/node", "openebs.io/nodename"])
 def test_pod_with_a_local_volume_blocks_the_upgrade(ask, key):
     code, report = ask(UPGRADE, c=[node("a1", labels={"pool": "web", key: "a1"}), *with_volume("a1", key, "a1")])
@@ -97,7 +95,6 @@ def test_pod_with_a_local_volume_blocks_the_upgrade(ask, key):
     assert "even after" in report["upgrade"]["consequence"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("platform", "effect"), [("eks", "PodEvictionFailure"), ("gke", "an hour"), ("aks", "30 minutes")]
 )
@@ -145,19 +142,16 @@ def test_pod_pinned_by_node_name_fails_the_upgrade(ask):
     assert ask(UPGRADE, c=[*pool("gke", "a1"), owner, replica("w", "a1", "web", cpu="1", labels=WEB)])[0] == 1
 
 
-@pytest.mark.slow
 def test_daemon_set_pods_reduce_capacity_on_surge_nodes(ask):
     cluster = [*pool("gke", "a1"), replica("w", "a1", cpu="3"), workload("DaemonSet", "agent", cpu="2")]
     assert ask(UPGRADE, c=cluster)[0] == 1
 
 
-@pytest.mark.slow
 def test_bare_pod_needs_force_and_pending_pod_is_ignored(ask):
     assert ask(UPGRADE, c=[*pool("gke"), pod("debug", "b1"), replica("huge", cpu="9")])[0] == 1
     assert ask(f"{UPGRADE} --force")[0] == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fields", [{"terminationGracePeriodSeconds": 1000}, {"terminating": True}])
 def test_slow_drain_is_a_caveat_in_drain_and_gate(ask, fields):
     _, report = ask(UPGRADE, c=[*pool("eks", "a1"), replica("w", "a1", **fields)])
@@ -228,7 +222,7 @@ def test_selector_does_not_drain_added_nodes(ask, command, target):
     assert ask(f"{command.format(target)} -c c.json", **files)[0] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_unavailable", "verdict"), [(1, "yes"), (2, "no")])
 @pytest.mark.parametrize("command", [UPGRADE + " --max-surge 0 --max-unavailable {}", "gate g.json -c c.json"])
 def test_upgrade_replaces_added_nodes_too(ask, command, max_unavailable, verdict):
@@ -238,7 +232,7 @@ def test_upgrade_replaces_added_nodes_too(ask, command, max_unavailable, verdict
     assert report["verdict"] == verdict
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("option", ["--add-node like=a1", "--autoscale"])
 @pytest.mark.parametrize("command", [UPGRADE, "gate g.json -c c.json"])
 def test_pdb_on_an_added_node_blocks_the_upgrade(ask, command, option):

@@ -46,7 +46,7 @@ def taint_patch(name):
     return {"json-patch": {"object": f"node/{name}", "patch": patch}}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain", "capacity"])
 @pytest.mark.parametrize(
     "changes",

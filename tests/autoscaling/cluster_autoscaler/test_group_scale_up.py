@@ -108,7 +108,7 @@ def with_provider_id(provider_id):
     return node("n1", "a") | {"spec": {"providerID": provider_id}}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "other", "existing"),
     [
@@ -160,7 +160,6 @@ def test_nodes_are_matched_to_their_group_before_and_after_redaction(deploy, nam
     assert deploy(None, 9).count == 1
 
 
-@pytest.mark.slow
 def test_priorities_and_flags_survive_redaction(deploy):
     flags = "--expander", "priority", "--max-nodes-total=5", "--cloud-config=/acme", "--namespace=acme"
     cluster = [
@@ -189,14 +188,13 @@ NodeGroups:
     assert deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 20).count == 2
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", ["[", "nodeGroups: 3", "nodeGroups: [{name: a}]", "- a"])
 def test_malformed_status_is_a_caveat(deploy, text):
     result = deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 5)
     assert (result.fits, "data.status" in result.caveats) == (False, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", [status(), status(group("unmatched", 0)), deployment()])
 def test_group_without_a_node_template_gives_an_unknown_verdict(deploy, source):
     assert deploy([member("n1"), source], 5).verdict == "unknown"
@@ -210,7 +208,6 @@ def test_stopped_autoscaler_adds_nothing(deploy):
     assert not deploy([*MAIN, deployment(replicas=0)], 5).fits
 
 
-@pytest.mark.slow
 def test_group_in_backoff_is_skipped(deploy):
     result = deploy([member("n1"), status(group(asg("main"), scale_up="Backoff"))], 5)
     assert result.reasons == ["unavailable: in backoff after failed scale-up"]
@@ -251,13 +248,11 @@ def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
     assert (result.fits, result.count) == (True, 3)
 
 
-@pytest.mark.slow
 def test_label_on_only_one_node_is_not_copied_to_new_nodes(deploy):
     cluster = [member("n1", labels={"disk": "ssd"}), member("n2"), status(group(asg("main"), 2))]
     assert deploy(cluster, 5, nodeSelector={"disk": "ssd"}).count == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("value", "fits"), [(-10, True), (-11, False)])
 def test_expendable_pod_does_not_trigger_scale_up(deploy, value, fits):
     low = {
@@ -275,13 +270,12 @@ def test_nodes_are_spread_over_the_zones_that_have_not_failed(deploy):
     assert deploy(ZONAL, 24, f"--fail-domain {ZONE}=a").zones == {"b": 2, "c": 2}
 
 
-@pytest.mark.slow
 def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     result = deploy(ZONAL, 5, nodeSelector={ZONE: "c"})
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("maximum", "zones"), [(9, {"a": 4}), (10, {"a": 4, "b": 1})])
 def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(deploy, maximum, zones):
     cluster = [
@@ -293,7 +287,6 @@ def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(d
     assert (result.zones, result.fits) == (zones, "b" in zones)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("zone", "fits"), [("a", True), ("b", False)])
 def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     template = {"allocatable": {"cpu": "4", "memory": "16Gi"}, "labels": {"role": "db"}}
@@ -302,7 +295,7 @@ def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     assert (result.fits, result.count) == (fits, int(fits))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("owner", ["ExtendedDaemonSetReplicaSet", "ReplicaSet"])
 @pytest.mark.parametrize("value", ["true", "false"])
 def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner, value):
@@ -310,7 +303,7 @@ def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner
     assert deploy([*MAIN, agent], 1, cpu="3").count == (value == "false")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("created", "count"), [("2026-12-01T09:00:00Z", 0), ("2026-12-01T09:50:00Z", 1)])
 @pytest.mark.parametrize("taint", ["example.com/starting", "startup-taint.cluster-autoscaler.kubernetes.io/cni"])
 def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, taint, created, count):
@@ -356,7 +349,6 @@ def test_spare_nodes_do_not_change_what_many_rounds_order(ask, monkeypatch, seed
     assert len(reports[0]["cluster"]["scaleUp"]["newNodes"]) == 3
 
 
-@pytest.mark.slow
 def test_losing_half_of_the_nodes_stops_the_autoscaler(deploy):
     cluster = [*(member(f"n{i}", zone="ab"[i % 2]) for i in range(8)), status(group(asg("main"), 8))]
     result = deploy(cluster, 17, f"--fail-domain {ZONE}=a --fail-mode unreachable")
@@ -380,7 +372,6 @@ def test_random_expander_lists_all_groups_it_could_choose(deploy):
     assert choices in deploy([*TWO_POOLS, deployment("--expander=random", "--max-nodes-total=3")], 20).caveats
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("flag", ["--expander=grpc", "--gpu-total=t4:0:2", "--max-nodes-total=$(MAX)"])
 def test_flag_that_is_not_simulated_is_a_caveat(deploy, flag):
     assert flag.partition("=")[0] in deploy([*MAIN, deployment(flag)], 5).caveats

@@ -194,7 +194,7 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "removed"),
     [
@@ -235,7 +235,6 @@ def test_settings_that_keep_a_node_are_lifted_together_and_only_if_that_helps(ob
     assert all(change["commands"] for change in changes)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 def test_every_system_pod_that_keeps_a_node_is_named_and_gets_a_pdb():
     names = ["dns", "tunnel"]

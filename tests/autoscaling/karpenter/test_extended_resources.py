@@ -82,7 +82,6 @@ def test_nodes_for_an_extended_resource(name):
     assert (report["verdict"], len(new_nodes(report))) == (verdict, node_count)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "code"),
     [
@@ -95,7 +94,6 @@ def test_refusal_is_certain_only_if_no_other_type_can_have_the_resource(name, co
     assert reason(CASES[name][0].report()).startswith(code)
 
 
-@pytest.mark.slow
 def test_node_that_is_launched_for_another_pod_has_the_resource():
     other = patched(m.deployment("other", 1, m.pod_spec(1000)), metadata={"namespace": "default"})
     report = simulate(with_device(), manifests=[other]).report()

@@ -44,7 +44,6 @@ def test_node_pool_from_a_manifest_launches_the_clusters_own_type(simulate):
     assert (counts(report), new_nodes(report), caveats(report)) == ((9, 0), ["m5.xlarge zone-a"] * 3, [])
 
 
-@pytest.mark.slow
 def test_daemon_set_requests_reduce_the_capacity_of_new_nodes(simulate):
     agent = workload("DaemonSet", "agent", None, pod={"containers": [container(cpu="1500m")]})
     report = simulate([pool(), agent], web(6))
@@ -77,14 +76,13 @@ def test_cheapest_instance_type_is_launched(simulate):
     assert (new_nodes(report), report["cluster"]["scaleUp"]["costPerHour"]) == (["frugal zone-b"] * 2, 1)
 
 
-@pytest.mark.slow
 def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
     preferred = pool(requirement(CAPACITY_TYPE, "In", "on-demand"), weight=10, limits={"cpu": 12})
     report = simulate([preferred, pool(name="overflow")], web(2, "3"))
     assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
 def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))
@@ -132,7 +130,7 @@ REASONS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expected", REASONS)
 def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
@@ -144,7 +142,6 @@ def test_windows_node_class_cannot_use_the_types_of_linux_nodes(simulate):
     assert reason(report).startswith("unknown: the input shows no instance types")
 
 
-@pytest.mark.slow
 def test_unknown_attachment_limit_is_a_caveat_with_many_volumes(simulate):
     storage = manifest("storage.k8s.io/v1", "StorageClass", "gp3")
     storage |= {"provisioner": "ebs.csi.aws.com", "volumeBindingMode": "WaitForFirstConsumer"}
@@ -177,7 +174,6 @@ def test_nothing_launches_in_a_failed_zone(simulate):
     assert reason(report).startswith("unavailable")
 
 
-@pytest.mark.slow
 def test_failed_zone_still_counts_for_spread(simulate):
     report = simulate([pool()], web(2, "3", **SPREAD), flags=f"--fail-domain {ZONE}=zone-a")
     assert (counts(report), reason(report)) == (
@@ -235,7 +231,7 @@ CAVEATS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("subject", CAVEATS)
 def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())

@@ -37,7 +37,6 @@ def test_malformed_object_is_an_error_in_a_manifest_and_a_caveat_in_a_cluster(as
         ask("simulate -c c.json -f m.yaml")
 
 
-@pytest.mark.slow
 def test_snapshots_keep_the_result_but_no_secrets(ask):
     node_pool = pool(
         requirement(f"{AWS}generation", "Gte", "5"),

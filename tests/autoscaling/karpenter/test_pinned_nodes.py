@@ -116,7 +116,7 @@ def test_pods_are_tried_on_the_other_nodes_even_without_node_pools(ask):
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain a", "plan --shrink"])
 @pytest.mark.parametrize(
     ("reason", "was_pinned", "remains"),

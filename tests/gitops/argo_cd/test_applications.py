@@ -67,7 +67,7 @@ def test_empty_fields_of_a_generator_template_do_not_override():
 
 
 @NEEDS_HELM
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", [[], ["missingkey=error"]])
 @pytest.mark.parametrize(
     ("text", "name"),
@@ -83,7 +83,6 @@ def test_template_functions(options, text, name):
 
 
 @NEEDS_HELM
-@pytest.mark.slow
 def test_missing_key_is_not_empty():
     strict = application_set("a{{ .taem }}", goTemplate=True, goTemplateOptions=["missingkey=error"])
 

@@ -27,7 +27,6 @@ def test_release_that_loses_its_values_is_refused(values, code):
 
 
 @NEEDS_HELM
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "is_optional", "verdict"),
     [("ConfigMap", False, "unknown"), ("ConfigMap", True, "yes"), ("Secret", False, "yes")],
@@ -40,7 +39,6 @@ def test_values_that_only_the_cluster_has(kind, is_optional, verdict):
 
 
 @NEEDS_HELM
-@pytest.mark.slow
 def test_upgrade_hook_runs_only_in_an_upgrade_that_allows_hooks():
     head = files(values={"hookCpu": OVERSIZED}, install={"disableHooks": True})
 

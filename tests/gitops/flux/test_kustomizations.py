@@ -50,7 +50,7 @@ OUTCOMES = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", OUTCOMES)
 def test_outcome_of_change(name):
     head, outcome = OUTCOMES[name]
@@ -65,7 +65,7 @@ def test_resumed_kustomization_is_not_excused_by_its_base():
     assert RenderedChange(files(large, suspend=True), files(large)).gate()["verdict"] == "no"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("installation", "outcome"),
     [
@@ -80,7 +80,7 @@ def test_variable_that_is_undefined_in_the_base_depends_on_the_controller(instal
     assert RenderedChange(base, head).outcome == outcome
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("head", "verdict"),
     [
@@ -112,7 +112,6 @@ def test_deleted_secret_may_be_replaced_by_its_generator():
     assert RenderedChange(base, files(beside=[generator], postBuild=EXTERNAL)).outcome == "rendered"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "prune"), [("Orphan", True), ("Delete", False)])
 def test_deletion_policy_overrides_prune(policy, prune):
     change = RenderedChange(files(deletionPolicy=policy, prune=prune), {"root/all.yaml": ""})

@@ -79,7 +79,6 @@ def test_gang_that_does_not_fit_is_the_cause_of_each_member(run):
     assert reasons == {"PodGroup ml/train needs 4 pods at once, but only 1 fits"}
 
 
-@pytest.mark.slow
 def test_every_victim_of_a_cascade_is_on_the_screen(run):
     cascade = FIXTURES / "preempt-cascade"
     arguments = ("preempt", str(cascade / "pod.yaml"), "-c", str(cascade / "cluster.yaml"))

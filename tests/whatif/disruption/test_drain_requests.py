@@ -111,7 +111,7 @@ def test_shrink_counts_what_replacement_pods_request(overhead, removed):
     assert len(report_of("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("expression", "verdict"), [*VERDICTS, ("object.spec.replicas == oldObject.spec.replicas", "yes")]
 )

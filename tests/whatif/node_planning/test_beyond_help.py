@@ -43,7 +43,7 @@ def names(workloads):
     return [workload["name"] for workload in workloads]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize(
     "pinned",

@@ -15,7 +15,6 @@ from tests.support.whatif import fatal_losses, node, workload
 ZONE = "topology.kubernetes.io/zone"
 
 
-@pytest.mark.slow
 def test_no_nodes_are_added_if_everything_fits():
     shapes = [node_type("small", 4, 1)]
     fleet = plan_nodes([node("n1", cpu="4")], [workload("Deployment", "web", 3)], shapes)
@@ -57,7 +56,6 @@ def test_node_type_with_limit_zero_is_not_chosen():
     assert counts(fleet, shapes) == {("small", ""): 4}
 
 
-@pytest.mark.slow
 def test_pod_too_large_for_every_node_type_is_reported_unplaceable():
     shapes = [node_type("small", 4, 1)]
     release = [workload("Deployment", "web", 2, cpu="1"), workload("Deployment", "huge", 1, cpu="9")]
@@ -69,7 +67,6 @@ def test_pod_too_large_for_every_node_type_is_reported_unplaceable():
     assert counts(fleet, shapes) == {("small", ""): 1}
 
 
-@pytest.mark.slow
 def test_extra_node_is_added_to_survive_a_node_or_zone_failure():
     shapes = [node_type("small", 4, 1, zones=("a", "b"))]
     release = [workload("Deployment", "web", 4, cpu="1")]

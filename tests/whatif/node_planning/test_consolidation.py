@@ -274,7 +274,6 @@ def test_node_that_cannot_be_removed_is_kept_with_a_reason(more, wish, hold, tex
     assert text in result.keep_reasons["n1"].text
 
 
-@pytest.mark.slow
 def test_node_is_removed_in_waves_if_a_pdb_limits_evictions():
     cluster = [sized("n1", 4), sized("n2", 8)]
     cluster += [replica(f"r{i}", "n1", cpu="1", labels={"app": "web"}) for i in range(3)]
@@ -340,7 +339,6 @@ def test_node_is_kept_for_a_pending_pod_that_fits():
     assert names(shrunk(cluster)) == []
 
 
-@pytest.mark.slow
 def test_headroom_limits_removal_without_moving_running_pods():
     cluster = [sized("full", 4), sized("half", 4), sized("none", 4)]
     cluster += [replica("a", "full", cpu="4"), replica("b", "half", cpu="2")]

@@ -95,7 +95,7 @@ def test_swap_is_uncertain_if_its_drains_can_fill_the_spare_node(large_request, 
     assert (report["replacement"]["options"][0]["swap"], report["verdict"]) == (True, verdict)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("node", NODES)
 def test_fix_for_a_resized_pool_keeps_the_node_that_a_later_change_names(node):
     objects = app("web", *NODES, cpu=100, strategy=RECREATE, pod={"affinity": APART})

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
 NODES = [labeled(m.node(name), {"pool": "main", "node.kubernetes.io/instance-type": "m5"}) for name in "ab"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cpu", "orders", "cost", "tight_cost"), [(4000, 10, 1, 0), (4000, 1, 0, None), (8000, 10, 0, None)]
@@ -66,7 +66,6 @@ def test_growth_of_single_replicas_is_estimated(percent, node_count):
     assert [pool["nodesAfter"] for pool in growth["ifAllGrow"]] == [node_count]
 
 
-@pytest.mark.slow
 def test_catalogue_type_joins_a_karpenter_pool(ask):
     cluster = nodes()
     cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]

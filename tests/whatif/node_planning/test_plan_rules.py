@@ -30,7 +30,7 @@ def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
     assert (fleet.meets_requirements, fleet.cost) == ((True, 1) if zone == "b" else (False, 0))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("selector", [{"kubernetes.io/os": "linux"}, {"kubernetes.io/arch": "amd64"}])
 def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     agent = workload("DaemonSet", "agent", pod={"nodeSelector": selector})

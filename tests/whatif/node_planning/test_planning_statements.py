@@ -54,7 +54,6 @@ def test_free_amount_after_joint_growth_is_not_called_todays(resources, states_f
     assert ("free after that growth" in text) is ("after that growth" in text) is states_free_amount
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "exceeds"), [(4, True), (3, False)])
 def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds):
     members = nodes()

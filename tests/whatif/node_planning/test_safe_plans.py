@@ -78,7 +78,6 @@ def test_failure_in_the_pool_itself_must_be_survived_if_that_is_asked():
     assert pool_size(resized("--survive nodes=1", spread).report) == 5
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("options", "warns"), [("", True), ("--survive today", False)])
 def test_saving_the_bare_minimum_is_pointed_out(options, warns):
     assert ("bare minimum" in resized(f"--save-fix plan.yaml {options}").stderr) is warns
@@ -118,7 +117,7 @@ def test_pool_without_a_label_is_found_by_its_printed_name(name):
 EKS_POOL = [labeled(node, {"eks.amazonaws.com/nodegroup": "general"}) for node in POOL]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("pods", "replicas", "verdict"), [(234, 100, "yes"), (234, 120, "unknown"), (None, 8, "unknown")]
 )

@@ -24,7 +24,7 @@ def plan(request, in_tmp_path):
     return run
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("spare", "cost"), [(0, 7), (2, 5), (6, 1), (7, 0)])
 def test_plan_covers_only_what_exceeds_the_pool_limit(plan, spare, cost):
     assert plan([m.deployment("web", 16, m.pod_spec(2000))], spare) == (True, cost)
@@ -35,7 +35,7 @@ def test_catalogue_and_autoscaler_are_enough_only_together(plan):
     assert plan([m.deployment("web", 16, m.pod_spec(2000))], 4, limit=3) == (True, 3)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(keep=1)
 def test_plan_covers_only_pods_that_no_pool_can_run(plan):
     pinned = m.deployment("db", 1, m.pod_spec(4000, nodeSelector={"pool": "bought"}))
 

@@ -73,7 +73,6 @@ def test_pool_that_overflows_into_the_release_is_tried():
     assert "shop/api" in margins(cluster, [web(2, 1500, **GENERAL)])["node"]
 
 
-@pytest.mark.slow
 def test_pod_that_affinity_requires_is_replaced_in_its_own_pool():
     term = {"labelSelector": m.selector("db"), "topologyKey": m.ZONE}
     near_db = {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}

@@ -95,7 +95,6 @@ def test_cluster_without_a_schedulable_node_fails():
     assert not cli.ask(f"{LIMIT} --no-fixes", DILUTED["cordoned"][1:]).passed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("replicas", "passes"), [(1, True), (8, False)])
 def test_base_excuses_only_the_pool_that_is_no_fuller(replicas, passes):
     fuller = app("trainer", "b1", cpu=4000, pod=IN_BATCH)
