@@ -6,10 +6,9 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from msgspec.structs import replace
-
 from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_webhook_lifted
+from kschedctl.findings.failure_words import MAX_QUOTE, failure_clause, recorded_sentence, with_refusal_words
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
@@ -21,7 +20,7 @@ from kschedctl.findings.subjects import (
     SettledCluster,
     SinglePod,
 )
-from kschedctl.findings.wording import MAX_CLAUSE, kubectl_on, listed, pods_of, title_of
+from kschedctl.findings.wording import kubectl_on, listed, title_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
@@ -107,7 +106,6 @@ _CHECK_BY_STAGE: Final = {
     Stage.SCHEDULE: RECORDED_SCHEDULING_FAILURE,
     Stage.START: RECORDED_START_FAILURE,
 }
-_MAX_QUOTE: Final = 300
 _QUOTE_END: Final = '": '
 
 PlacedPod = tuple["PodRecord", Sequence[str]]
@@ -282,7 +280,7 @@ def _pod_findings(
             elif record not in reported_records:
                 reported_records.add(record)
                 finding = _finding(_CHECK_BY_STAGE[contradiction.stage], contradiction)
-                finding = _with_refusal_words(finding, contradiction, pod) if is_refusal else finding
+                finding = with_refusal_words(finding, contradiction, pod) if is_refusal else finding
                 yield _ended_by_defaults(contradiction, pod, session) or finding
     for webhook_name, failures in failures_by_webhook.items():
         yield from _binding_findings(webhook_name, failures, cluster.session, session, manifests)
@@ -360,7 +358,7 @@ def _binding_findings(
     configuration = (
         f"It belongs to {title_of(owner)}{', and has failurePolicy: Fail' if is_unreachable else ''}." if owner else ""
     )
-    answer = bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), _MAX_QUOTE)
+    answer = bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), MAX_QUOTE)
     yield RECORDED_BINDING_FAILURE.finding(
         f"webhook {name} {problem}, so pods that fit {'cannot' if proven else 'may not'} be bound",
         [owner or record.subject],
@@ -412,47 +410,6 @@ def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) 
     return contradiction.stage is Stage.START
 
 
-def _unscheduled_clause(contradiction: Contradiction) -> str:
-    record = contradiction.record
-    quoted = f'the scheduler rejected {pods_of([contradiction.scope], "a pod")} with "{record.message}"'
-    if record.event and record.message and len(quoted) <= MAX_CLAUSE:
-        return quoted
-    return "the cluster leaves pods pending that fit in the simulation"
-
-
-def _clause(contradiction: Contradiction) -> str:
-    """Say what fails: something that workloads share, such as a pool, or else one workload at its stage."""
-    record = contradiction.record
-    scope = contradiction.scope
-    if record.reason == "NotTriggerScaleUp":  # it names no node group, and this one may not have existed then
-        return f"the autoscaler has recently declined to add any node for {title_of(record.subject)}"
-    shared_failures = {
-        "Pool": f"the autoscaler has recently failed or declined to add a node to pool {scope.name}",
-        "Node": f"a pod already fails to start on node {scope.name}",
-        "Image": f"the cluster currently fails to pull image {scope.name}",
-        "StorageClass": f"StorageClass {scope.name} currently fails to provision a volume",
-        "PersistentVolumeClaim": f"PVC {scope.namespace}/{scope.name} currently fails to get a volume",
-        "Namespace": f"the API server currently refuses pods in namespace {scope.name}",
-        "Webhook": f"the API server currently cannot call webhook {scope.name}, which must admit the new pods",
-        "Binding": f"a webhook currently keeps the scheduler from binding pods in namespace {scope.name}",
-        "PriorityClass": f"the API server currently refuses pods with PriorityClass {scope.name}",
-    }
-    if scope.kind in shared_failures:
-        return shared_failures[scope.kind]
-    if contradiction.stage is Stage.CREATE:
-        return f"the API server currently refuses the pods of {title_of(scope)}"
-    if contradiction.stage is Stage.SCHEDULE:
-        return _unscheduled_clause(contradiction)
-    return f"{pods_of([scope], 'a pod')} already fails to start"
-
-
-def _recorded_sentence(contradiction: Contradiction) -> str:
-    record = contradiction.record
-    if contradiction.outcome:
-        return f"The autoscaler added a node for {title_of(record.subject)}, but {contradiction.outcome}."
-    return as_sentence(f"{title_of(record.subject)} reports {bounded(record.text, _MAX_QUOTE).rstrip(':')}")
-
-
 def _step_and_commands(check: CheckDefinition, contradiction: Contradiction, known_step: str) -> tuple[str, list[str]]:
     """Choose the advice. A failure to start that has no known step sends the user to the pod's Events."""
     record = contradiction.record
@@ -466,21 +423,6 @@ def _step_and_commands(check: CheckDefinition, contradiction: Contradiction, kno
     return "", commands
 
 
-def _with_refusal_words(finding: Finding, contradiction: Contradiction, pod: Pod) -> Finding:
-    """Give the cause and the step that `explain` gives for the same record, if its message is of a known kind."""
-    from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
-
-    record = contradiction.record
-    wording = refusal_wording(record.message, record.subject.namespace, pod.spec.priority_class_name)
-    if not wording.advice:
-        return finding
-    is_own = contradiction.scope.kind not in ("Namespace", "Webhook")  # The clause for those has the cause.
-    evidence = [as_sentence(wording.reason)] if is_own else []
-    return replace(
-        finding, evidence=[*evidence, *finding.evidence], next_step=wording.advice, commands=list(wording.commands)
-    )
-
-
 def _finding(
     check: CheckDefinition, contradiction: Contradiction, weight: Weight | None = None, step: str = ""
 ) -> Finding:
@@ -488,9 +430,9 @@ def _finding(
     failure = start_failure_of(record.reason, record.message)
     next_step, commands = _step_and_commands(check, contradiction, failure.next_step if failure else step)
     return check.finding(
-        _clause(contradiction),
+        failure_clause(contradiction),
         [record.subject],
-        evidence=[as_sentence(failure.cause) if failure else "", _recorded_sentence(contradiction)],
+        evidence=[as_sentence(failure.cause) if failure else "", recorded_sentence(contradiction)],
         weight=weight,
         next_step=next_step,
         commands=commands,
