@@ -203,11 +203,12 @@ class KubectlStyleGroup(TyperGroup):
             args = ["explain", *args] if args[-1:] in (["-n"], ["--namespace"]) else []
         return super().parse_args(ctx, args)
 
-    def _missing_command_error(self, ctx: Context) -> UsageError:
+    def _missing_command_error(self, ctx: Context, prefix: str = "") -> UsageError:
         command_names = self.list_commands(ctx)
         example = _first_example(self.commands[command_names[0]], ctx)
         return UsageError(
-            f"{ctx.info_name} requires one of the commands {', '.join(command_names)}", hint=f"For example: {example}"
+            f"{prefix}{ctx.info_name} requires one of the commands {', '.join(command_names)}",
+            hint=f"For example: {example}",
         )
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
@@ -221,7 +222,7 @@ class KubectlStyleGroup(TyperGroup):
             raise UnknownCommand(command_name, lines, ctx)
         similar_names = get_close_matches(command_name, command_names)
         if ctx.parent is not None and not similar_names:
-            raise self._missing_command_error(ctx)
+            raise self._missing_command_error(ctx, f"unknown command {command_name!r}: ")
         raise UnknownCommand(command_name, similar_names, ctx)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:

@@ -52,6 +52,7 @@ def test_old_path_of_a_module_does_not_replace_the_function_of_the_same_name() -
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="types are checked on Python 3.11 only")
 def test_documented_paths_keep_their_types(tmp_path: Path) -> None:
     pytest.importorskip("mypy")
     program = tmp_path / "program.py"

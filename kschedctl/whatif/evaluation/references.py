@@ -45,7 +45,7 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
     elif any(type(obj) is Node and name in (obj.name, "node", "nodes") for obj in objects):
         hint = "To ask about nodes, use explain nodes or explain node/NAME."
     elif not prefix_parts and find_kind(name):
-        hint = f"To ask about one, use {name}/NAME. To ask about all that are stuck, run explain without an argument."
+        hint = "To ask about one, use TYPE/NAME. To ask about all that are stuck, run explain without an argument."
     else:
         names = [obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == pod_reference.namespace]
         hint = _similar_names_hint(name, names)
