@@ -7,6 +7,8 @@ from kschedctl.workloads.revisions import outdated_pods
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import karpenter
+from tests.support.input_files import write_files
+from tests.support.own_formats import scenario
 from tests.support.running_workloads import on_nodes, running
 from tests.support.whatif import objects
 
@@ -62,13 +64,14 @@ def test_open_control_plane_serves_as_workers_if_the_others_are_reserved(is_rese
     assert any(change["object"]["name"] == "n1" for fix in report["fixes"] for change in fix["changes"]) == is_reserved
 
 
-@pytest.mark.parametrize("command", ["drain n1", "gate"])
+@pytest.mark.parametrize("command", ["drain n1", "gate", "gate drainable.json"])
 @pytest.mark.parametrize("is_awaited", [True, False])
 def test_answer_rests_on_the_autoscaler_only_for_its_own_pods(command, is_awaited):
     web = m.deployment("web", 1, m.pod_spec(3000))
     nodes = [m.node("n1"), m.node("n2", cpu=2000 if is_awaited else 4000)]
     cluster = [*nodes, *karpenter(nodes, 9), *on_nodes(web, "n1"), *hopeless("neighbor")]
-    release = [] if command.startswith("drain") else [m.deployment("new", 1, m.pod_spec(3000))]
+    release = [m.deployment("new", 1, m.pod_spec(3000))] if command == "gate" else []
+    write_files(drainable=scenario({"drainable": "n1"}))
 
     result = cli.ask_json(f"{command} --autoscale --no-fixes", cluster, release)
 

@@ -19,8 +19,6 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import DrainedNodes, RepeatedQuestion, UpgradedPools
-from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
@@ -30,7 +28,7 @@ from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
-from kschedctl.operations.shared.inputs.unrelated_pods import with_unrelated_pods
+from kschedctl.operations.shared.inputs.unrelated_pods import may_be_awaited_by_drain, with_unrelated_pods
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import scale_down_reports
@@ -91,16 +89,8 @@ def drain(
         InputError: The manifests are invalid.
     """
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    cluster = with_unrelated_pods(prepared.cluster, partial(_may_be_awaited, prepared))
+    cluster = with_unrelated_pods(prepared.cluster, partial(may_be_awaited_by_drain, prepared))
     return _drain(replace(prepared, cluster=cluster), question, observer)
-
-
-def _may_be_awaited(prepared: PreparedSimulation, pod: Pod) -> bool:
-    """Return whether a drain may need a pending pod to run: for a PDB, for a release, or since it has evicted it."""
-    if any(node.spec.unschedulable for node in prepared.changed.loaded.nodes):
-        return True
-    objects = (*prepared.changed.all(PodDisruptionBudget), *prepared.release.objects)
-    return any(obj.namespace == pod.namespace for obj in objects)
 
 
 def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Observer = SILENT) -> Drain:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec import Struct
@@ -20,7 +21,7 @@ from kschedctl.operations.gate.revisions import Revisions, read_revisions
 from kschedctl.operations.gate.scenario_orders import repeat_scenario
 from kschedctl.operations.gate.sources import repository_sources
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
-from kschedctl.operations.shared.inputs.unrelated_pods import with_unrelated_pods
+from kschedctl.operations.shared.inputs.unrelated_pods import may_be_awaited_by_drain, with_unrelated_pods
 from kschedctl.operations.simulate.api import (
     SimulationQuestion,
     SimulationRun,
@@ -97,10 +98,7 @@ def run_scenario(
     if revisions.base is not None:
         release = with_unchanged_resources(revisions.base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(revisions.base, release))
-    if scenario.expectations == default_scenario().expectations:
-        # Other expectations, such as a cost or a drain, can depend on the nodes that any pending pod gets.
-        namespaces = {obj.namespace for obj in release.objects}
-        cluster = with_unrelated_pods(cluster, lambda pod: pod.namespace in namespaces)
+    cluster = _with_unrelated_pods(PreparedSimulation(cluster, question, release), scenario.expectations)
     baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers)
 
     evaluation = _evaluate(scenario, baseline, revisions, unused_paths)
@@ -119,6 +117,18 @@ def run_scenario(
 
         fixes = in_scenario(fixes, scenario.name)
     return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
+
+
+def _with_unrelated_pods(prepared: PreparedSimulation, expectations: Expectations) -> Cluster:
+    """Narrow the question to a release or a drain. Other expectations can depend on the nodes that any pod gets."""
+    default = default_scenario().expectations
+    if expectations == default:
+        namespaces = {obj.namespace for obj in prepared.release.objects}
+        return with_unrelated_pods(prepared.cluster, lambda pod: pod.namespace in namespaces)
+    none = replace(default, schedulable=(), no_preemption=False, no_unread=False)
+    if expectations.drainable and replace(expectations, drainable=None) in (default, none):
+        return with_unrelated_pods(prepared.cluster, partial(may_be_awaited_by_drain, prepared))
+    return prepared.cluster
 
 
 def report_of_runs(scheduler: SchedulerSummary, runs: Sequence[ScenarioRun], fixes: Sequence[Fix] = ()) -> Gate:

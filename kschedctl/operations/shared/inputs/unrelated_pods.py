@@ -6,8 +6,10 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.simulation.store import pod_key
 
 
@@ -18,3 +20,11 @@ def with_unrelated_pods(cluster: Cluster, is_related: Callable[[Pod], bool]) -> 
     if not (unrelated := frozenset(pod_key(pod) for pod in pending if pod and not is_related(pod))):
         return cluster
     return cluster.with_session(session.with_autoscaling(replace(session.autoscaling, unrelated_pods=unrelated)))
+
+
+def may_be_awaited_by_drain(prepared: PreparedSimulation, pod: Pod) -> bool:
+    """Return whether a drain may need a pending pod to run: for a PDB, for a release, or since it has evicted it."""
+    if any(node.spec.unschedulable for node in prepared.changed.loaded.nodes):
+        return True
+    objects = (*prepared.changed.all(PodDisruptionBudget), *prepared.release.objects)
+    return any(obj.namespace == pod.namespace for obj in objects)
