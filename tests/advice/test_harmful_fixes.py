@@ -258,3 +258,14 @@ def test_users_of_one_local_volume_are_joined_only_on_the_same_platform(key, own
     report = Case("gate", cluster, [m.deployment("web", 1, m.pod_spec(100, **selecting(own_value)))]).run().report
 
     assert any(fix["kinds"] == ["selector-relax"] for fix in report["fixes"]) == is_offered
+
+
+@pytest.mark.parametrize(("volume_mode", "claim_mode"), [("Block", "Filesystem"), ("Filesystem", "Block")])
+def test_only_a_block_volume_may_be_recreated_with_a_file_system(volume_mode, claim_mode):
+    storage_class, claim, volume = local_storage("disk")
+    claim = patched(claim, spec={"volumeMode": claim_mode})
+    cluster = [m.node("c1"), storage_class, claim, patched(volume, spec={"volumeMode": volume_mode})]
+
+    (blocked,) = Case("simulate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).report()["blocked"]
+
+    assert ("Retain" in blocked["cause"]["nextStep"]) == (volume_mode == "Block")

@@ -20,7 +20,6 @@ RULES = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_no_fix_edits_a_rule_that_the_pod_does_not_state(rule, tmp_path):
     neighbor = m.pod("web", m.pod_spec(100, nodeName="a1") | RULES["host port"])

@@ -60,7 +60,6 @@ def shown(text, *operations, file="web.yaml"):
     return [line for edit in action(text, *operations, file=file).edits for line in (edit.location, *edit_lines(edit))]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("patch", PATCHES)
 @pytest.mark.parametrize("syntax", ["block", "json"])
 def test_printed_edit_has_the_effect_of_the_patch(syntax, patch):

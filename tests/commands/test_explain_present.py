@@ -323,3 +323,12 @@ def test_manifest_notes_replicas_that_share_a_new_volume():
     exit_code, report, _ = run("explain", cluster, CLAIM, m.deployment("web", 2, PLAIN | MOUNT))
 
     assert (exit_code, "new-pvc-shared" in codes(report)) == (0, True)
+
+
+def test_failed_pod_gets_its_own_message_and_a_command():
+    status = {"phase": "Failed", "reason": "DeadlineExceeded", "message": "Pod was active for too long"}
+    failed = m.pod("once", PLAIN | {"nodeName": "a1"}) | {"status": status}
+    _, _, screen = run("explain pod/once -n shop", [*NODES, failed])
+
+    assert status["message"] in screen
+    assert "kubectl describe pod once -n shop" in screen

@@ -259,7 +259,6 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     assert message in result.err
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

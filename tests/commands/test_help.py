@@ -110,7 +110,6 @@ def test_help_fits_80_columns_without_truncation(run, command):
     assert not re.search(r"[a-z,]\.\.\.", text)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_help_fits_one_screen_and_says_where_the_other_options_are(run, command):
     short, full = (run(*command, flag).out for flag in ("--help", "--help-all"))
@@ -120,7 +119,6 @@ def test_help_fits_one_screen_and_says_where_the_other_options_are(run, command)
     assert short == full or f"'kschedctl {' '.join(command)} --help-all'" in short
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_every_option_is_described_and_there_are_examples(run, command):
     text = run(*command, "--help-all").out

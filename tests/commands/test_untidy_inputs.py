@@ -34,7 +34,6 @@ def test_only_an_editors_lock_may_be_a_broken_link(name, exit_code):
     assert cli.run("gate", "-f", "release", "-c", "export", exit_codes=[0, 2]).exit_code == exit_code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "text", "verdict"),
     [

@@ -66,7 +66,6 @@ def test_gate_fails_with_the_field_and_a_tested_fix(case, kind):
     assert report["fixes"][0]["proof"] == "passes"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", ADMITTED)
 def test_gate_passes_the_values_that_admission_would_set(case):
     fields, classes = ADMITTED[case]

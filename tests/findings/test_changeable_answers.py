@@ -78,7 +78,6 @@ def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     assert result.exit_code == exit_code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("options", ["", "--strict-caveats", "-q", "-o markdown"])
 @pytest.mark.parametrize("manifest", [FLEET, m.manifest("helm.toolkit.fluxcd.io/v2", "HelmRelease", "app", "shop")])
 def test_unevaluated_release_is_not_said_to_fit(manifest, options):

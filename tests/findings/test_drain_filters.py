@@ -77,7 +77,6 @@ def labeled(name):
     return node
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "nodes"),
     [
@@ -105,7 +104,6 @@ def test_every_form_of_selector_selects_nodes(run_on, arguments, nodes):
     assert json.loads(out)["nodes"] == nodes.split()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("selector", ["app:web", "app=w*b", "app>x", "app<", "app in (a b)", "app=web,", "a/b/c"])
 def test_selector_that_kubectl_refuses_is_an_error(run_on, selector):
     assert run_on("drain", [*BASE, *live_deployment()], [], "a1", "--pod-selector", selector) == (2, "")

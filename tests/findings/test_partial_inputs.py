@@ -58,7 +58,6 @@ def files(in_tmp_path):
         Path(name).write_text(json.dumps(data))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", PARTIAL)
 @pytest.mark.parametrize(
     "command",

@@ -216,7 +216,6 @@ def test_deploy_tool_adds_its_metadata(comment, is_managed, expected):
     assert weights("gate", "-f", "m.yaml") == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("kind", "expected"), [("ResourceQuota", {"unknown"}), ("NetworkPolicy", set())])
 def test_policy_engine_may_generate_a_quota(kind, expected):
     store([], "dump")

@@ -46,7 +46,6 @@ def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code
     assert strict_exit_code(Case("gate", [*BASE, DB, ended_pod(DB, phase, minutes)], [release])) == exit_code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "objects",
     [

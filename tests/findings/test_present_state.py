@@ -153,7 +153,6 @@ def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas,
     assert (code, report["pod"]["name"], report["pod"]["runningOn"]) == (0, name, None)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("nodes", "flags", "is_lost"),
     [

@@ -18,7 +18,6 @@ def _quota(hard, used=None, **spec):
     }
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("quota", "told"),
     [

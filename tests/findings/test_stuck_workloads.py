@@ -157,7 +157,6 @@ def test_state_that_may_be_intended_is_an_unknown(run, name):
     assert run("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting").code == 0
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", HEALTHY)
 def test_stale_records_and_transient_states_stay_green(run, name):
     done = run("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")

@@ -80,7 +80,6 @@ TWINS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("name", TWINS)
 def test_only_the_healthy_twin_passes(name, command):
@@ -114,7 +113,6 @@ def test_same_release_does_not_pass_after_a_webhook_denied_its_replica_set():
     assert case.report()["verdict"] == "unknown"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("reason", KUBELET_REJECTIONS)
 def test_recorded_rejection_gets_the_step_of_its_reason(reason):
     failed = [s.pod(name, WEB_SET, age=1) | {"status": {"phase": "Failed", "reason": reason}} for name in "ab"]

@@ -40,7 +40,7 @@ EXCEPTIONS = {
 
 
 @pytest.mark.all_orders
-@pytest.mark.slow("surge-pod-anti-affinity", "pod-limit-during-drain")
+@pytest.mark.slow("pod-limit-during-drain")
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_routes_agree_on_the_cause_and_the_first_step(problem):
     answers = answers_by_route(problem)

@@ -29,7 +29,6 @@ def node_set(**container):
     return [{"name": "data", "count": 3, "podTemplate": {"spec": {"containers": [{"name": "config", **container}]}}}]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("path", "old", "new"),
     [

@@ -208,7 +208,6 @@ def test_pod_limit_applies_to_the_sum_of_workloads(run):
     assert "request more than 200,000 pods in total" in result.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -121,7 +121,6 @@ def test_bare_pod_is_reported_by_name_without_workload(run, verb):
     assert "default/web" in run(verb, *inputs([pod("web")]), "-q").out
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("beside", "cluster", "told"),
@@ -340,7 +339,6 @@ def test_missing_namespace_is_reported_as_caveat(run, verb, candidates, cluster,
     assert run(verb, *inputs(candidates, cluster), "--strict-caveats").code == (2 if missing else 0)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("version", "kind", "right"),
@@ -390,7 +388,6 @@ OWNED["metadata"]["ownerReferences"] = [
 ]
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("reference", "cluster", "message", "hint"),

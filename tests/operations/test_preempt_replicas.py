@@ -117,7 +117,6 @@ def test_victim_of_a_later_replica_is_checked_and_followed():
     assert [(victim.owner, victim.breaks_budget) for victim in report.replicas.victims] == [("Job/ledger", True)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 def test_limit_on_generated_pods_gives_no_plain_pass(command, monkeypatch):
     monkeypatch.setattr("kschedctl.workloads.limits.MAX_GENERATED_PODS", 2)

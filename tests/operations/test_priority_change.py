@@ -97,7 +97,6 @@ def test_priority_flag_overrides_pod_priority_for_preemption(run, verb, argument
     assert f"Simulated: priority {arguments[-1]}" in text
 
 
-@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize(
     ("change", "manifests", "problem"),
     [

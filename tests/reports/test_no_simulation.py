@@ -6,6 +6,8 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 import kschedctl.reports
 
 REPORTS = Path(kschedctl.reports.__file__).parent
@@ -45,6 +47,7 @@ def test_reports_do_not_fork_settle_or_decide():
     assert [path for path in SOURCES if uses_the_simulator(syntax_tree(path))] == []
 
 
+@pytest.mark.slow
 def test_reports_call_no_imported_function_that_simulates():
     calls = [
         (path, alias.name)

@@ -79,6 +79,7 @@ def test_architecture_layout_shows_every_package():
     assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
 
 
+@pytest.mark.slow
 def test_every_module_has_a_docstring():
     assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
 
@@ -106,6 +107,7 @@ def test_one_function_writes_the_label_of_a_tested_step():
     assert [short(path) for path in SOURCES if label.search(path.read_text())] == ["kschedctl/causes/steps/kinds.py"]
 
 
+@pytest.mark.slow
 def test_public_class_names_are_unique():
     """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
     places = defaultdict(list)
@@ -135,6 +137,7 @@ def uses_of_the_process(tree):
                 yield name
 
 
+@pytest.mark.slow
 def test_library_does_not_print_exit_or_read_environment():
     library = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
     # The search for text avoids walking every tree.

@@ -268,3 +268,9 @@ def test_launch_errors_of_each_cloud(message, like):
 )
 def test_start_failures_of_each_provider(reason, message, like):
     assert start_failure_of(reason, message) == start_failure_of(reason, like)
+
+
+def test_newer_replica_set_does_not_hide_the_failure_of_an_older_one(load):
+    older = s.observed(m.workload("ReplicaSet", "web-old", s.SPEC, replicas=1), age=90, owner=s.LIVE)
+    records = load(older, s.event(older, "FailedCreate", "exceeded quota")).records
+    assert ("web-old", "FailedCreate", False, 0) in rows(records)

@@ -100,7 +100,6 @@ def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, 
     assert sum(len(group["pods"]) for group in report["notCreated"]) == (kind == "StatefulSet")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "uncertain"), [(1000, True), (2000, False)])
 def test_rollback_keeps_the_pods_of_its_replica_set(ask, cpu, uncertain):
     code, report = ask(SIMULATE, c=[m.node("a1", cpu=cpu), *deployment("")[1]], m=m.deployment("web", 2, OLD))

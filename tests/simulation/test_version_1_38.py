@@ -97,7 +97,6 @@ def test_unsimulated_alpha_features_are_caveats(ask, cluster, manifest, flags):
     assert "feature-not-simulated" in set(caveats(plain)) & set(caveats(saved))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("kubelet", "flags", "version", "counts"),

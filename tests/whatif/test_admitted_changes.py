@@ -77,7 +77,6 @@ def error(changes, release=()):
     return " ".join(str(failure.value).split())
 
 
-@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("change", "words"),
@@ -107,7 +106,6 @@ def test_patch_can_remove_a_misspelled_field_of_a_manifest():
     assert findings(LIVE, [strategic(template(nodeselector=None))], release) == {}
 
 
-@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("changes", "expected"),
@@ -186,7 +184,6 @@ def test_object_quota_counts_manifests_and_earlier_changes():
     assert findings([*cluster, CLAIM], [{"delete": "shop/pvc/data"}, addition]) == {}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("change", "resource", "verb"),
     [
@@ -250,7 +247,6 @@ def test_transaction_returns_the_objections():
         assert trial.apply(Scale(WEB, 1)) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("value", ["named.json", f"{WEB}=bare.json", WEB + "={}"])
 def test_flag_edits_the_manifest(value):
     patch = main(resources={"requests": {"cpu": "1"}})
@@ -273,7 +269,6 @@ def test_merge_patch_warns_about_dropped_fields():
     assert findings(app("web", "a1"), [merge(template(**container(1000)))]) == {}
 
 
-@pytest.mark.slow
 def test_merge_patch_notes_a_replaced_list():
     question = case(
         app("web", "a1", pod={"tolerations": [{"key": "a"}]}), [merge(template(tolerations=[{"key": "b"}]))]

@@ -64,6 +64,7 @@ def ready_since(age):
     return patched(s.node("a2"), status={"conditions": [s.condition("Ready", "True", "KubeletReady", age=age)]})
 
 
+CSI_DRIVER = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={})
 BINDING_ERROR = scheduler_error(f"running Bind plugin x: {NO_WEBHOOK}")
 INITIALIZING = {"waiting": {"reason": "PodInitializing"}}
 # The objects, then the stage and the kind of scope of each contradiction.
@@ -128,6 +129,9 @@ CASES = {
         "start StorageClass",
     ),
     "no class": (unbound(storageClassName=""), "start PersistentVolumeClaim"),
+    "selector that the driver refuses": (
+        [m.storage_class(), CSI_DRIVER, *unbound(selector={"matchLabels": {"use": "index"}})],
+    ),
     "no matching volume": (unbound("FailedBinding"),),
 }
 
@@ -137,7 +141,6 @@ def contradictions(objects):
     return Contradictions(Records(typed), session(typed))
 
 
-@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("name", CASES)
 def test_scopes_of_a_failure(name):
     objects, *expected = CASES[name]

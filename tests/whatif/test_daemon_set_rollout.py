@@ -22,7 +22,6 @@ def cluster(*nodes: Data, without: tuple[str, ...] = ()) -> list[Data]:
     return [*nodes, workload("DaemonSet", "agent", **OTHER), *(daemon_set_pod(name) for name in there)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("update", "steps"),
     [

@@ -57,7 +57,6 @@ def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, obj
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("check", ["drainable", "upgradable"])
 @pytest.mark.parametrize(("drained", "absent"), [("a", True), ("b", False)])
 def test_drain_checks_report_caveats_only_for_evicted_pods(ask, check, drained, absent):
@@ -75,7 +74,6 @@ def test_zone_survival_warns_about_nodes_without_a_zone(ask, unit, expected):
     assert codes(report) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("running", "mode", "lost"),
     [

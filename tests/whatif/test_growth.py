@@ -23,7 +23,6 @@ def small(name, count, **pod):
     return app(name, *"a" * count, cpu=10, pod=pod)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("argument", "objects", "added", "verdict"),
     [
@@ -230,3 +229,12 @@ def test_starting_below_the_maximum_of_an_hpa_changes_no_figure(maximum, cpu, mo
     monkeypatch.setattr(GrowthSearch, "_first_excess", lambda *_: None)
 
     assert case.report() == with_shortcut
+
+
+@pytest.mark.parametrize(
+    ("pod", "is_full"), [({}, True), (m.one_per_node("web"), False)], ids=["cpu", "anti-affinity"]
+)
+def test_pool_is_full_only_if_capacity_ends_the_growth(pod, is_full):
+    (pool,) = Case("capacity --orders 1", [*NODES, *app("web", "a", "b", cpu=1500, pod=pod)]).report()["pools"]
+
+    assert (pool["growthUntilFull"] is not None) == is_full

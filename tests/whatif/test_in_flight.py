@@ -15,7 +15,6 @@ SURGE = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
 IN_PLACE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "taken"),
     [

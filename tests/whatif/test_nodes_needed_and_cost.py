@@ -37,7 +37,6 @@ AGENT = workload("DaemonSet", "agent", cpu="1")
 """Uses half of every node."""
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("at_most", "manifests", "passed"),
     [

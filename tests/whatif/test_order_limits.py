@@ -107,7 +107,6 @@ def test_other_orders_vary_ties_and_skip_what_only_reports_need(node_count, tie_
     assert not any((options.every_failure, options.score_single, spec.record_events, spec.measures_slack))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "cluster", "node_count", "passes", "expected"),
     [

@@ -194,7 +194,6 @@ def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, z
     assert unknown_codes(ask("gate s.json -c c.json", **files)[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain old", "gate s.json"])
 @pytest.mark.parametrize(
     ("toleration", "may_return"),

@@ -35,7 +35,6 @@ def drawn(victims):
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("victim", "told"),
     [

@@ -27,7 +27,6 @@ def studied(*objects, vip=None):
     return analyze_preemption(loaded, decision), loaded.cluster
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("budgets", "told"),
     [

@@ -13,7 +13,6 @@ def replicated(kind: str, replicas: int | None, cpu: str = "1") -> Data:
     return workload(kind, "web", replicas, cpu=cpu, **selector)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "ReplicaSet", "ReplicationController"])
 @pytest.mark.parametrize(
     ("live", "stated", "pods"),

@@ -56,7 +56,6 @@ def test_files_and_python_agree(cpu, verdict):
     assert simulate(Cluster.load("cluster.json"), SimulationQuestion(changes=[change])).verdict == verdict
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--redact", "names"]])
 def test_snapshot_keeps_the_recommendation_in_mode_off(options):
     source = write(Path("dump.json"), *nodes(), *WEB, vpa("web", "300m"))
@@ -107,7 +106,6 @@ OPERATED = app("db", "a1")
 OPERATED[0] = patched(OPERATED[0], metadata={"ownerReferences": [OWNER]})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("entry", "expected"),
     [
@@ -162,7 +160,6 @@ def test_unusable_source_is_an_error(source, problem):
     assert problem in cli.run("simulate", "-c", cluster, "--right-size", source, exit_codes=(2,)).stderr
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(("reason", "command"), [("Unavailable", "snapshot take"), ("Forbidden", "snapshot rbac")])
 @pytest.mark.parametrize("question", ["simulate", "check", "plan --shrink"])
 def test_unread_vpas_are_not_said_to_be_absent(question, reason, command):

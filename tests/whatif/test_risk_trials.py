@@ -38,7 +38,6 @@ def impacts(kind, objects, node_count=2, is_refused=False, mode=FailMode.GONE):
 REFUSED = {"is_refused": True, "node_count": 10}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "objects", "options", "expected"),
     [

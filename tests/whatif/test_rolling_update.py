@@ -32,7 +32,6 @@ def running(count: int, on: str = "n1", cpu: str = "1", **spec) -> list[Data]:
     return [old, owned_replica_set("web-abc", old), *pods]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("update", "steps"),
     [

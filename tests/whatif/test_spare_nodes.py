@@ -161,7 +161,6 @@ FATAL = {
 }  # fmt: skip
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", FATAL)
 def test_fatal_failure_is_left_to_the_simulation(case):
     simulator = settled(nodes(30), FATAL[case])
@@ -184,7 +183,6 @@ UNDRAINABLE = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", UNDRAINABLE)
 def test_blocked_drain_is_left_to_the_simulation(case):
     simulator = settled(nodes(30), UNDRAINABLE[case], gates={"PodTopologyLabelsAdmission": True})

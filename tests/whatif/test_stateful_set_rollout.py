@@ -45,7 +45,6 @@ def revisions(found: SimulationResult) -> dict[str, str]:
     return {name: "new" if str(amount) == "2" else "old" for name, amount in cpu.items()}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("there", "release", "made", "kept"),
     [

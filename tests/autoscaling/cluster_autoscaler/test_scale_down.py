@@ -134,7 +134,6 @@ def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain node0001 -c redacted.json")[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("time", "expected"),
     [

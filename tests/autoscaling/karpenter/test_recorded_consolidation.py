@@ -75,7 +75,6 @@ def records():
     return [json.loads(line) for line in gzip.decompress(RECORDS.read_bytes()).splitlines()]
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("record", records(), ids=lambda record: record["scenario"]["name"])
 def test_each_node_is_deleted_replaced_or_kept_as_by_karpenter(record, tmp_path):
     assert differences(record, tmp_path) == []

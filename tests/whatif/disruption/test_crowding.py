@@ -138,7 +138,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_losses_that_are_proven(name):
     node_count, objects, expected = CASES[name]

@@ -70,7 +70,6 @@ CHANGES = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", CHANGES)
 def test_impact(name):
     manifest, *expected = CHANGES[name]
@@ -115,7 +114,6 @@ MARGINS = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", MARGINS)
 def test_lost_margins(name):
     release, cluster, expectations, kinds = MARGINS[name]

@@ -78,7 +78,6 @@ SCOPES = {
 }
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", SCOPES)
 def test_scope(name):
     before, after, live, expected = SCOPES[name]
