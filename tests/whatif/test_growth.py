@@ -238,3 +238,12 @@ def test_pool_is_full_only_if_capacity_ends_the_growth(pod, is_full):
     (pool,) = Case("capacity --orders 1", [*NODES, *app("web", "a", "b", cpu=1500, pod=pod)]).report()["pools"]
 
     assert (pool["growthUntilFull"] is not None) == is_full
+
+
+def test_one_full_node_does_not_fill_a_pool_whose_other_nodes_a_rule_closes():
+    full_node = [labeled(m.node("c"), {"pool": "main"}), *app("filler", "c", cpu=4000)]
+    spread = app("web", "a", "b", cpu=100, pod=m.one_per_node("web"))
+
+    (pool,) = Case("capacity --orders 1", [*NODES, *full_node, *spread]).report()["pools"]
+
+    assert pool["growthUntilFull"] is None
