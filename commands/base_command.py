@@ -16,7 +16,7 @@ from kschedctl.errors import ClusterError, UsageError
 
 from .cluster_source import selects_live_cluster
 from .kubectl_syntax import move_command_first, normalize_kubectl_options
-from .short_help import COMMON_FLAGS, MAX_EXAMPLES, short_description
+from .short_help import COMMON_FLAGS, FURTHER_FLAGS, MAX_EXAMPLES, short_description
 
 if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter, Parameter
@@ -147,7 +147,9 @@ class KubectlStyleCommand(TyperCommand):
         for paragraph in paragraphs:
             if paragraph.startswith("Exit code"):
                 formatter.write_text(paragraph)
-        formatter.write_text(f"Run '{ctx.command_path} {_HELP_ALL}' for all options.")
+        further_flags = FURTHER_FLAGS.get(str(self.name))
+        ending = f", such as {further_flags}" if further_flags else ""
+        formatter.write_text(f"Run '{ctx.command_path} {_HELP_ALL}' for all options{ending}.")
 
     def _common_records(self, ctx: Context) -> list[tuple[str, str]]:
         param_by_flag = {flag_name: param for param in self.params for flag_name in param.opts}

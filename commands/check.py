@@ -68,7 +68,7 @@ def check(
         typer.Option(
             "--fail-on",
             metavar="EFFECT",
-            help=f"The mildest effect that exits with 1. One of {', '.join(RiskEffect)}.",
+            help=f"The mildest effect that exits with 1: {', '.join(RiskEffect)}.",
         ),
     ] = RiskEffect.DOWN,
     baseline: Annotated[

@@ -14,6 +14,7 @@ from kschedctl.errors import KschedError, PluginError, problems_of
 from kschedctl.sources.atomic_write import replace_together
 
 from .messages import print_stderr
+from .short_help import COMMON_FLAGS
 from .usage_hints import option_hints
 
 
@@ -80,13 +81,15 @@ def _report_usage(error: typer.TyperException) -> None:
     error_text = error.message if suggested_names else " ".join(error.format_message().split())
     print_stderr(error_text[:1].lower() + error_text[1:].removesuffix("."), "error")
     context = getattr(error, "ctx", None)
-    if context and (flag := getattr(error, "option_name", "")) and hasattr(error, "possibilities"):
+    flag = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
+    if context and flag:
         for hint in option_hints(context, flag):
             print_stderr(hint, "hint")
     elif suggested_names:
         print_stderr(f"did you mean {' or '.join(suggested_names)}?", "hint")
     if context is not None:
-        print_stderr(f"see {context.command_path} --help", "hint")
+        has_more_options = flag and context.command.name in COMMON_FLAGS
+        print_stderr(f"see {context.command_path} {'--help-all' if has_more_options else '--help'}", "hint")
 
 
 def _report_missing_library(error: ModuleNotFoundError) -> bool:

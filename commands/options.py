@@ -401,7 +401,10 @@ def output_option(supported_formats: Iterable[Format]) -> Any:
 
     def parse_format(argument_text: str) -> Format:
         if argument_text not in format_names:
-            raise typer.BadParameter(f"{argument_text!r} is not one of {', '.join(format_names)}")
+            message = f"{argument_text!r} is not one of {', '.join(format_names)}"
+            if argument_text.startswith(("jsonpath", "go-template", "custom-columns")):
+                raise UsageError(f"-o: {message}", hint="To select fields, pipe -o json into jq.")
+            raise typer.BadParameter(message)
         return Format(argument_text)
 
     def complete_format(incomplete: str) -> list[str]:

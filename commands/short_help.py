@@ -33,6 +33,8 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "conformance": "--min --show --output",
 }
 """By the last word of a command. A command that is not listed has few options, and shows them all."""
+FURTHER_FLAGS: Final[Mapping[str, str]] = {"simulate": "--taint, --cordon, --remove-node and --strategic-patch"}
+"""Everyday options for which the screen has no room."""
 _MAX_DESCRIPTION: Final = 96
 
 

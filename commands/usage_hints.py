@@ -11,6 +11,14 @@ from typer.core import TyperGroup, TyperOption
 if TYPE_CHECKING:
     from typer._click import Command, Context
 
+_RESTART_PATCH: Final = '{"spec":{"template":{"metadata":{"annotations":{"restarted":"now"}}}}}'
+_REQUEST_PATCH: Final = (
+    '{"spec":{"template":{"spec":{"containers":[{"name":"NAME","resources":{"requests":{"cpu":"2"}}}]}}}}'
+)
+_POD: Final = (
+    "{apiVersion: v1, kind: Pod, metadata: {name: probe}, "
+    "spec: {containers: [{name: main, image: busybox, resources: {requests: {cpu: 2}}}]}}"
+)
 _COMMANDS_BY_WORDS: Final = {
     "version": ("--version",),
     "help": ("--help",),
@@ -20,10 +28,11 @@ _COMMANDS_BY_WORDS: Final = {
     "apply create run": ("simulate -f FILE",),
     "diff": ("gate -f FILE", "snapshot diff OLD NEW"),
     "validate lint": ("gate -f FILE", "check"),
-    "rollout restart": ("check -n NAMESPACE", "gate -f FILE"),
+    "rollout restart": (f"simulate --strategic-patch KIND/NAME='{_RESTART_PATCH}'",),
     "scale": ("simulate --scale KIND/NAME=N",),
     "autoscale": ("simulate --autoscale", "simulate --replicas max"),
-    "set patch edit": ("simulate --strategic-patch KIND/NAME=JSON", "simulate -f FILE"),
+    "set": (f"simulate --strategic-patch KIND/NAME='{_REQUEST_PATCH}'",),
+    "patch edit": ("simulate --strategic-patch KIND/NAME=JSON", "simulate -f FILE"),
     "delete": ("simulate --delete KIND/NAME", "simulate --remove-node NODE"),
     "cordon": ("simulate --cordon NODE",),
     "uncordon": ("simulate --uncordon NODE",),
@@ -45,10 +54,21 @@ _HINTS: Final = (
         "To keep 20% of each pool free, use --max-utilization cpu=80%. A scenario's headroom is a cluster total.",
     ),
     (
-        "explain simulate capacity preempt gate plan",
+        "explain capacity preempt",
         "--requests --cpu --memory --image",
-        "Put the pod in a manifest and pass that file. To change a workload, use --strategic-patch KIND/NAME=JSON.",
+        f"Pass the pod as a manifest, for example with -f - <<< '{_POD}'",
     ),
+    (
+        "simulate gate plan",
+        "--requests --cpu --memory --image --set --set-resources --set-image",
+        f"To change a workload, use a patch such as --strategic-patch KIND/NAME='{_REQUEST_PATCH}'",
+    ),
+    (
+        "simulate explain gate",
+        "--restart --rollout-restart",
+        f"To restart a workload, use --strategic-patch KIND/NAME='{_RESTART_PATCH}'",
+    ),
+    ("drain", "--all", "To drain all nodes together, pass '*'. To try each alone, run kschedctl check."),
     (
         "explain simulate capacity check gate drain plan",
         "--fail-node --lose-node --kill-node --delete-node",
@@ -83,6 +103,8 @@ def option_hints(context: Context, flag: str) -> Iterator[str]:
     }
     if names := get_close_matches(flag.lstrip("-"), usage_by_name, cutoff=_MIN_SIMILARITY):
         yield f"did you mean {' or '.join(usage_by_name[name] for name in names)}?"
+    if context.command.name == "sweep":
+        yield "A sweep takes its changes from the axes of its file, as in docs/guides/sweeps.md."
     root = context.find_root()
     if owners := [name for name, command in _subcommands(root.command, root) if flag in _options_of(command)]:
         yield f"these commands have {flag}: {', '.join(owners)}"

@@ -1,5 +1,7 @@
 """A guessed command line that does not work leads to one that does."""
 
+import json
+import re
 import shlex
 
 import pytest
@@ -7,6 +9,8 @@ import pytest
 from commands.usage_hints import COMMAND_EQUIVALENTS
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
+
+SHOP = "-n shop -c fixtures/shop/prod.yaml"
 
 
 @pytest.mark.parametrize(
@@ -25,7 +29,7 @@ def test_misspelled_command_or_flag_gets_a_suggestion(run, arguments, similar, h
     result = run(*arguments)
     assert (result.code, result.out) == (2, "")
     assert f"did you mean {similar}" in result.err
-    assert f"hint: see {help_of} --help\n" in result.err
+    assert f"hint: see {help_of} {'--help-all' if arguments[-1] == 'x' else '--help'}\n" in result.err
 
 
 @pytest.mark.parametrize("line", sorted({line for lines in COMMAND_EQUIVALENTS.values() for line in lines}))
@@ -40,6 +44,8 @@ def test_suggested_command_and_its_options_exist(run, line):
         ("simulate --survive nodes=1", "these commands have --survive: gate, plan"),
         ("explain --redact", "snapshot take"),
         ("simulate --fail-node n1", "--remove-node NODE"),
+        ("drain --all", "kschedctl check"),
+        ("explain -o jsonpath={.node}", "-o json"),
         ("check shop", "-n NAMESPACE"),
         ("mcp serve", "For example: kschedctl mcp"),
         ("snapshot save", "For example: kschedctl snapshot take"),
@@ -55,3 +61,32 @@ def test_error_names_the_right_command(run, line, hint):
 
 def test_unrelated_option_is_not_suggested(run):
     assert "did you mean" not in run("drain", "--requests", "cpu=1").err
+
+
+@pytest.mark.parametrize(
+    ("guess", "question"),
+    [
+        ("rollout restart deploy/web", "simulate"),
+        ("set resources deploy/web", "simulate"),
+        (
+            "simulate --scale deploy/web=13 -n shop -c fixtures/shop/prod.yaml",
+            "simulate --scale deploy/web=13",
+        ),
+    ],
+)
+def test_suggested_patch_changes_the_simulation(run, guess, question):
+    hint = run(*guess.split())
+    (patch,) = set(re.findall(r"--strategic-patch\s+(\S+?='\S+')", hint.err + hint.out))
+    patch = patch.replace("KIND/NAME", "deploy/web").replace("NAME", "web")
+    options = f"--strategic-patch {patch} {SHOP} --no-fixes --orders 1 -o json"
+
+    report = json.loads(run(*shlex.split(f"{question} {options}")).out)
+
+    assert report["pods"]
+    assert "replicas-not-applied" not in {finding["code"] for finding in report["findings"]}
+
+
+def test_suggested_manifest_can_be_explained(run):
+    manifest = run("explain", "--requests", "cpu=2").err.split("'")[1]
+
+    assert run("explain", "-f", "-", "-c", "fixtures/shop/prod.yaml", stdin=manifest.encode()).code == 0

@@ -133,8 +133,8 @@ WRONG = {
         " ": "the value is empty",
     },
     "taint": {
-        "n4": "expected nodes and a taint, separated by a space",
-        "gpu=a:NoSchedule": "expected nodes and a taint, separated by a space",
+        "n4": "expected nodes and a taint in one quoted argument",
+        "gpu=a:NoSchedule": "expected nodes and a taint in one quoted argument",
         "n4 gpu=a": "taint 'gpu=a' is missing an effect",
         "n4 gpu=a:Never": "invalid taint effect 'Never'; expected one of NoSchedule, PreferNoSchedule, NoExecute",
         "n4 gpu=a:": "invalid taint effect ''",
@@ -142,8 +142,8 @@ WRONG = {
         "n4 g!=a:NoSchedule": "invalid label key 'g!'",
     },
     "label": {
-        "n4": "expected nodes and a label, separated by a space",
-        "disk=ssd": "expected nodes and a label, separated by a space",
+        "n4": "expected nodes and a label in one quoted argument",
+        "disk=ssd": "expected nodes and a label in one quoted argument",
         "n4 disk": "label 'disk' needs a value, or a trailing - to remove it",
         "n4 =ssd": "invalid label key ''",
         "n4 disk=s=d": "invalid label value 's=d'",

@@ -124,10 +124,13 @@ class HorizontalAutoscaler(Controller):
             # Under the same load, the autoscaler returns to the count from before the apply.
             desired_replicas = replica_bounds.clamp(max(replicas, replicas_before))
         if is_new_count and desired_replicas < replicas:
-            api_state.ignored_scaling.append(
+            reason = (
                 f"{replicas} replicas of {user_facing_key(workload)} were not simulated: "
                 f"{replica_bounds} allows {desired_replicas}"
             )
+            api_state.ignored_scaling.append(reason)
+            if replicas > replica_bounds.maximum:
+                api_state.exceeded_bounds[reason] = replica_bounds, replicas
         if replica_mode is ReplicaMode.CURRENT and applied_workload and replica_bounds.is_active(replicas):
             self._awaited_workloads[scale_target_key(replica_bounds.source)] = replica_bounds
         if desired_replicas != replicas:

@@ -209,7 +209,7 @@ def _split_nodes_and_argument(argument_text: str, argument_name: str) -> tuple[s
     """Split at the last space, because a node selector may contain spaces."""
     nodes, _, argument = argument_text.rpartition(" ")
     if not nodes.strip():
-        raise MalformedChangeError(f"expected nodes and a {argument_name}, separated by a space")
+        raise MalformedChangeError(f"expected nodes and a {argument_name} in one quoted argument")
     return nodes.strip(), argument
 
 

@@ -30,7 +30,7 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
         "cordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as unschedulable."),
         "uncordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as schedulable."),
         "fail-domain": ChangeSyntax(
-            "KEY=VALUE", "topology.kubernetes.io/zone=eu-1b", "Fail all nodes with this label (see --fail-mode)."
+            "KEY=VALUE", "topology.kubernetes.io/zone=eu-1b", "Fail all nodes with this label."
         ),
         "add-node": ChangeSyntax(
             "FILE[=N]|like=NODE[=N]", "like=n4=3", "Add N copies of each node in a file, or of an existing node."
