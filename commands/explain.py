@@ -10,10 +10,12 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions, PreparedChanges
+from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
@@ -216,6 +218,8 @@ def explain(
             allowed=report.allowed,
             loaded=loaded,
         )
+        if selection.pending and selection.requests and report.output is Format.NAME:
+            print_stderr("-o name prints only each pod's node. simulate -o name also prints the pod.", "hint")
         node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
         search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
         has_details = suggestions.suggest or nodes is not None

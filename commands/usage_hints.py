@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 _RESTART_PATCH: Final = '{"spec":{"template":{"metadata":{"annotations":{"restarted":"now"}}}}}'
 _REQUEST_PATCH: Final = (
-    '{"spec":{"template":{"spec":{"containers":[{"name":"NAME","resources":{"requests":{"cpu":"2"}}}]}}}}'
+    '{"spec":{"template":{"spec":{"containers":[{"name":"CONTAINER","resources":{"requests":{"cpu":"2"}}}]}}}}'
 )
 _POD: Final = (
     "{apiVersion: v1, kind: Pod, metadata: {name: probe}, "
@@ -68,6 +68,12 @@ _HINTS: Final = (
         "--restart --rollout-restart",
         f"To restart a workload, use --strategic-patch KIND/NAME='{_RESTART_PATCH}'",
     ),
+    (
+        "simulate gate plan check capacity drain",
+        "--hpa --peak",
+        "To scale each HPA to its maximum, use --replicas max.",
+    ),
+    ("compare", "--from-version", "To set the version of the first run, use --kubernetes-version VERSION."),
     ("drain", "--all", "To drain all nodes together, pass '*'. To try each alone, run kschedctl check."),
     (
         "explain simulate capacity check gate drain plan",

@@ -46,6 +46,7 @@ def test_suggested_command_and_its_options_exist(run, line):
         ("simulate --fail-node n1", "--remove-node NODE"),
         ("drain --all", "kschedctl check"),
         ("explain -o jsonpath={.node}", "-o json"),
+        ("gate --hpa max", "--replicas max"),
         ("check shop", "-n NAMESPACE"),
         ("mcp serve", "For example: kschedctl mcp"),
         ("snapshot save", "For example: kschedctl snapshot take"),
@@ -68,16 +69,13 @@ def test_unrelated_option_is_not_suggested(run):
     [
         ("rollout restart deploy/web", "simulate"),
         ("set resources deploy/web", "simulate"),
-        (
-            "simulate --scale deploy/web=13 -n shop -c fixtures/shop/prod.yaml",
-            "simulate --scale deploy/web=13",
-        ),
+        (f"simulate --scale deploy/web=13 {SHOP} --no-fixes -o wide", "simulate --scale deploy/web=13"),
     ],
 )
 def test_suggested_patch_changes_the_simulation(run, guess, question):
     hint = run(*guess.split())
     (patch,) = set(re.findall(r"--strategic-patch\s+(\S+?='\S+')", hint.err + hint.out))
-    patch = patch.replace("KIND/NAME", "deploy/web").replace("NAME", "web")
+    patch = patch.replace("KIND/NAME", "deploy/web").replace("CONTAINER", "web")
     options = f"--strategic-patch {patch} {SHOP} --no-fixes --orders 1 -o json"
 
     report = json.loads(run(*shlex.split(f"{question} {options}")).out)
@@ -90,3 +88,10 @@ def test_suggested_manifest_can_be_explained(run):
     manifest = run("explain", "--requests", "cpu=2").err.split("'")[1]
 
     assert run("explain", "-f", "-", "-c", "fixtures/shop/prod.yaml", stdin=manifest.encode()).code == 0
+
+
+def test_list_of_nodes_for_pending_pods_says_where_their_names_are(run):
+    result = run("explain", "-c", "fixtures/shop/staging.yaml", "-o", "name", "--no-fixes")
+
+    assert result.out == "<none>\n<none>\n"
+    assert "simulate -o name" in result.err
