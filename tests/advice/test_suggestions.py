@@ -389,3 +389,18 @@ def test_unlabeled_node_is_tested_in_a_domain_that_helps(excluded, spread_fields
 
     ((step,),) = [fix.steps for fix in fixes if fix.kinds == ["label-node"] and "n3" in fix.text]
     assert step.consequence.endswith(f"The test used {tested_rack}.")
+
+
+@pytest.mark.parametrize(
+    ("fields", "may_evict"),
+    [
+        ({"owner": _REPLICA_SET}, True),
+        ({"owner": _REPLICA_SET | {"kind": "DaemonSet"}}, False),
+        ({"owner": {"apiVersion": "v1", "kind": "Node", "name": "n1"}}, False),
+        ({"owner": _REPLICA_SET, "priority": 2_000_000_000}, False),
+    ],
+    ids=["replica", "DaemonSet", "static", "system-critical"],
+)
+def test_no_fix_evicts_a_pod_that_belongs_to_its_node_or_to_the_system(fields, may_evict):
+    objects = [node("n1", cpu="2"), node("n2", cpu="1500m"), pod("p", "n1", cpu="1500m", **fields)]
+    assert any(text.endswith("from n1") for text in _texts(objects, pod("new", cpu="2"))) == may_evict

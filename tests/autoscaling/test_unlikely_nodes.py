@@ -176,3 +176,11 @@ def test_plan_adds_no_node_of_a_catalogue_in_a_dead_zone():
     entries = json.dumps([change["entry"] for change in fix["changes"]])
     assert "eu-west-1c" in entries
     assert "eu-west-1b" not in entries
+
+
+def test_plan_cannot_use_a_node_type_whose_only_zone_is_dead():
+    shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b"]}]
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}
+
+    with pytest.raises(AssertionError, match="no node type is left"):
+        Case("plan --catalogue types.json", zone_outage(), types=catalogue).report()

@@ -230,3 +230,9 @@ def test_pod_that_fargate_already_refuses_fails_no_other_release(run_on):
     stuck["metadata"] |= {"uid": "1", "creationTimestamp": "2026-03-02T10:00:00Z"}
     assert report_of(run_on, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks", "--ignore-pending")[0] == 0
     assert report_of(run_on, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks")[0] != 0
+
+
+def test_taints_of_nodes_that_a_daemon_set_does_not_select_are_not_blamed(run_on):
+    agent = m.workload("DaemonSet", "agent", SPEC | {"nodeSelector": {"pool": "future"}})
+    _, report = report_of(run_on, "gate", [*BASE, m.node("b1", tainted=True)], [PROBE, agent])
+    assert objects_of(report, "daemonset-runs-nowhere") == []
