@@ -79,7 +79,7 @@ _WITH_CLAIMS = _workload(
 )
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "asked", "expected"),
     [

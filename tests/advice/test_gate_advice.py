@@ -71,7 +71,7 @@ def test_gate_without_manifests_prints_a_notice(ask):
     assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "unused"),
     [("-f other.json", True), ("-f ./m.json", False), ("t.json -f other.json", False)],

@@ -68,6 +68,7 @@ def test_lower_cpu_request_fix_applies_to_every_pod_in_the_group():
     assert [member.name for member in result.equivalent_pods] == ["g-0", "g-1", "g-2", "g-3"]
 
 
+@pytest.mark.slow
 def test_request_fix_skips_group_pods_with_a_different_spec():
     objects = [node("n1", cpu="1"), node("n2", cpu="8"), group("g", 3, version="1.37")]
     workers = members("g", 3, cpu="2")
@@ -77,6 +78,7 @@ def test_request_fix_skips_group_pods_with_a_different_spec():
     assert "Lower the cpu request to 500m for each of its 2 pods" in [item.text for item in result.fixes]
 
 
+@pytest.mark.slow
 def test_too_small_rack_suggests_wider_topology_new_node_or_min_count():
     objects = [*_racks(), group("g", 3, key="rack", version="1.37")]
     texts = _texts(objects, members("g", 3, cpu="2"), gates=_TOPOLOGY)

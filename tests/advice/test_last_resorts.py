@@ -148,6 +148,7 @@ def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     assert strategy["rollingUpdate"] == {"maxSurge": 0, "maxUnavailable": 3}
 
 
+@pytest.mark.slow
 def test_one_of_two_affinity_terms_that_no_pod_matches_together_is_made_preferred():
     terms = [{"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME} for name in ("api", "db")]
     release = [web(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}})]

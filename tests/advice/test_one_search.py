@@ -81,7 +81,7 @@ def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason)
     assert changed_names(searched_fixes(Case(command, cluster, [release]))[:1]) == {"control"}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(
     ("fields", "kinds"),
@@ -97,6 +97,7 @@ def test_node_leads_only_if_room_is_lacking_and_an_innocent_change_is_not_undone
     assert [fix["kinds"][0] for fix in fixes] == kinds
 
 
+@pytest.mark.slow
 def test_fix_of_check_has_no_step_that_the_others_make_unnecessary():
     first, *_ = searched_fixes(Case("check", causes.CASES["DrainDeadlock"].files["cluster"]))
 

@@ -252,6 +252,7 @@ def test_single_pod_commands_and_plan_save_a_fix(ask, command):
     assert ask("simulate -c c.json -f r.json --changes fix.yaml")[0] == 0
 
 
+@pytest.mark.slow
 def test_capacity_saves_the_nodes_that_reach_its_target(ask):
     release = m.deployment("web", 1, m.pod_spec(3000))
     fix = first_fix(ask, "capacity r.json --target 5 --shape like=a1 -c c.json", c=NODES, r=release)

@@ -105,7 +105,7 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
 def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))

@@ -41,6 +41,7 @@ def test_missing_resource_is_traced_to_its_agent(command, agents, name, field):
     assert changed == ([name] if field == "tolerations" else [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_crashing", [True, False])
 def test_repair_comes_before_a_new_node_if_the_agent_runs_on_the_nodes(command, is_crashing):
     agents = [agent(PLUGIN), crashing(PLUGIN)] if is_crashing else [agent(PLUGIN, nodeSelector=PCI)]

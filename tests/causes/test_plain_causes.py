@@ -44,7 +44,7 @@ NEVER = {
 }
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("running", "new", "text"),

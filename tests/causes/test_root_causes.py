@@ -45,6 +45,7 @@ def test_cause_names_the_owner_of_the_requirement(command, objects, spec, kind, 
     assert ((cause["object"] or {}).get("kind"), cause["field"]) == (kind, field)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_contradiction_names_both_sides(command):
     spec = m.pod_spec(100, volumes=DATA, nodeSelector={m.ZONE: "b"})

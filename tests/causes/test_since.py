@@ -72,7 +72,7 @@ def test_lost_label_is_named_and_restored(command):
     cli.run(*command.split(), "-c", "cluster.json", "--changes", "fix.yaml", exit_codes=[0])
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_shows_the_old_value_without_fixes(command):
     write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
@@ -222,6 +222,7 @@ def test_bad_input_is_an_error(path, words):
     assert words in cli.run("check", "-c", "cluster.json", "--since", path, exit_codes=[2]).stderr
 
 
+@pytest.mark.slow
 def test_python_api():
     write_files(old=HEALTHY, cluster=UNLABELED, r=RELEASE)
     report = explain_existing(Cluster.load("cluster.json").since("old.json"), "web", m.NAMESPACE, "deployment")

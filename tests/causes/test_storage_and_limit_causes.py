@@ -105,6 +105,7 @@ def test_existing_pvc_outranks_the_class_of_its_template(template_class):
     assert ("storageClassName: disks in its volumeClaimTemplates" in json.dumps(report)) == bool(template_class)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host_network", [True, False])
 def test_host_port_conflict_names_host_network(host_network):
     spec = m.pod_spec(100, hostNetwork=host_network)

@@ -93,7 +93,7 @@ def drain(cluster):
     return f"drain {cluster[-1]['spec']['nodeName']}"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 def test_changed_side_is_first_without_any_trial(report_for, change):
     cluster, kind, path, before = CHANGES[change]

@@ -58,6 +58,7 @@ def test_counts_how_many_copies_of_a_running_pod_fit(run):
     assert json.loads(result.out)["sets"] == 5
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

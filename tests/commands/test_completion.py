@@ -142,6 +142,7 @@ SHELL_RUNS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shell", SHELL_RUNS)
 def test_completion_works_in_real_bash_and_fish(shell):
     if shutil.which(shell) is None or shutil.which("kschedctl", path=BIN) is None:

@@ -152,6 +152,7 @@ def test_json_for_several_pods_is_a_list(run):
     assert [item["pod"]["name"] for item in report["items"]] == ["web-5", "trainer"]
 
 
+@pytest.mark.slow
 def test_schema_rejects_report_without_outcome(run):
     report = json.loads(run(*explain_args("explain-tie", "-o", "json")).out)
     del report["outcome"]
@@ -373,6 +374,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
     assert "would be left to another scheduler" in result.out
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

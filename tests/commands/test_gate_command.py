@@ -75,6 +75,7 @@ def scenario(tmp_path, **parts) -> str:
     return str(path)
 
 
+@pytest.mark.slow
 def test_junit_output_has_one_test_case_per_expectation(render):
     text = render("gate", PASSING, FAILING, "-o", "junit").out
 
@@ -189,6 +190,7 @@ def test_json_output_matches_schema(render):
     assert [s["passed"] for s in report["scenarios"]] == [True, False]
 
 
+@pytest.mark.slow
 def test_scenario_schema_is_valid_json_schema():
     jsonschema.Draft202012Validator.check_schema(scenario_schema())
 
@@ -259,6 +261,7 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     assert message in result.err
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

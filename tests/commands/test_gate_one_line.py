@@ -32,7 +32,7 @@ def rules(done):
     return {item["rule"] for item in json.loads(done.out)["scenarios"][0]["expectations"]}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["-", "release/web.json", "release", "release -R"])
 def test_argument_means_the_same_as_filename(gate, path):
     options = "--survive nodes=1 --max-utilization cpu=80% -o json"
@@ -68,6 +68,7 @@ MISTYPED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MISTYPED)
 @pytest.mark.parametrize("others", ["release", "release --base release"])
 def test_mistyped_scenario_is_an_error(gate, name, others):

@@ -49,6 +49,7 @@ def excerpt(result, shown):
     return result
 
 
+@pytest.mark.slow
 def test_guide_shows_real_results(assistant):
     shutil.copy(FIXTURES / "shop/prod.yaml", "cluster.yaml")
     guide = (ROOT / "docs/guides/assistants.md").read_text()
@@ -176,6 +177,7 @@ def test_unknown_tool_is_a_protocol_error(assistant):
     assert caught.value.code == -32602
 
 
+@pytest.mark.slow
 def test_whole_number_may_have_a_decimal_point(assistant):
     def ask(count):
         changes = [{"add-node": {"like": "a", "count": count}}]

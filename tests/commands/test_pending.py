@@ -250,6 +250,7 @@ SIMULATED_MESSAGE = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("messages", "first", "told"),
     [

@@ -77,6 +77,7 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
         assert simulated({zone: count for zone, count in less.items() if count}) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -108,6 +108,7 @@ def test_json_output_matches_schema(run, case):
     jsonschema.validate(json.loads(result.out), shipped_schema(Preemption))
 
 
+@pytest.mark.slow
 def test_schema_rejects_unknown_outcome(run):
     report = json.loads(run(*preempt_args("16", "-o", "json")).out)
     with pytest.raises(jsonschema.ValidationError):

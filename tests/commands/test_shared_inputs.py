@@ -38,7 +38,7 @@ def _files(in_tmp_path):
     Path("sweep.json").write_text(json.dumps(scenario({"maxPending": 0}, kind="Sweep", axes=[{"seeds": [0]}])))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("line", COMMANDS)
 def test_manifest_from_stdin_is_read_and_its_caveat_can_be_accepted(run, line):
     arguments = [*line.split(), "-f", "-", "-c", "c.json", "--strict-caveats", "--allow-caveat", "kind-absent", "-q"]

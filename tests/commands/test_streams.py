@@ -77,7 +77,7 @@ def test_unwritable_stdout_exits_2(arguments, where, reason):
     assert result.stderr == f"error: cannot write the report: {reason}\n"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line", ['"$@" 2>&-; echo $?', '"$@" 2>/dev/full; echo $?', '{ "$@" 2>&1; echo $? >&2; } | true']
 )

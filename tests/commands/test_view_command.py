@@ -116,7 +116,7 @@ def _odd_time(report):
     report["snapshots"] = [{**report["snapshots"][0], "takenAt": "yesterday"}]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "damage", "told"),
     [
@@ -158,7 +158,7 @@ def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypat
     assert run("view", "-", "-o", "json", stdin=page).out == run(*command, "-o", "json").out
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("opens", [True, False])
 @pytest.mark.parametrize("verb", ["view", "drain"])
 def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb, opens):

@@ -58,6 +58,7 @@ def files(in_tmp_path):
         Path(name).write_text(json.dumps(data))
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("code", PARTIAL)
 @pytest.mark.parametrize(
     "command",

@@ -123,6 +123,7 @@ def test_custom_resource_may_create_it(strict_outcome, run_on):
     assert strict_outcome(LISTS, [api("ConfigMap"), creator(target={"name": "other"})]) == BLOCKED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "expected"), [("kube-root-ca.crt", PASSES), ("mesh-ca", PASSES), ("own", BLOCKED)])
 def test_new_namespace_gets_what_all_others_have(strict_outcome, name, expected):
     system = m.manifest("v1", "Namespace", "kube-system")

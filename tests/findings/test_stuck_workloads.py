@@ -190,6 +190,7 @@ def incident():
     return [*objects, gated, DB, s.pod("db-0", DB, on="", spec=s.with_pvc("data")), s.job("j", conditions=FAILED)]
 
 
+@pytest.mark.slow
 def test_many_workloads_fit_one_screen(run, golden):
     done = run("explain", "-c", cluster_file(incident()))
     assert done.code == 1

@@ -82,7 +82,9 @@ def terminal(in_tmp_path, monkeypatch):
 
 
 @pytest.mark.all_orders
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[pytest.mark.slow] * (name == "queue-endless-preemption")) for name in CASES]
+)
 def test_screen_is_the_stored_one_and_fits_a_terminal(name, golden, terminal):
     screen = screen_of(CASES[name])
 

@@ -39,7 +39,7 @@ def read_pipe(in_tmp_path, monkeypatch):
     os.close(descriptor)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "message"),
     [

@@ -150,7 +150,7 @@ def screen_of(route: str, objects: list[dict]) -> Screen:
     return show(f"{route} -c {write_objects('cluster.json', objects)}")
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("route", [*ROUTES, RETRY])
 @pytest.mark.parametrize("name", TRAPS)
 def test_usual_advice_is_replaced_if_it_does_not_help(name, route):

@@ -56,7 +56,7 @@ def additions_for(question: str) -> list[str]:
 
 
 @pytest.mark.all_orders
-@pytest.mark.slow("rollout-waits-for-its-disk")
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_additions_keep_the_screens_of_a_recorded_problem(problem):
     excepted, commands, _reason = EXCEPTIONS.get(problem.name, ("", (), ""))

@@ -341,7 +341,7 @@ def test_helm_findings_point_at_the_chart(run, in_tmp_path, template, expected):
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == path
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("flags", [("-k", "prod"), ("-f", "rendered.yaml")])
 def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_path, monkeypatch, flags):
     deploy([])

@@ -21,6 +21,7 @@ def test_shrink_offers_no_fix_that_it_would_ignore():
     assert [fix for fix in result.report["fixes"] if "autoscale" in fix["kinds"]] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("status", "expected"), [("True", []), ("False", ["a3"]), ("Unknown", ["a3"])])
 def test_overview_names_the_nodes_that_are_not_ready(status, expected):
     taint = {

@@ -339,6 +339,7 @@ def test_missing_namespace_is_reported_as_caveat(run, verb, candidates, cluster,
     assert run(verb, *inputs(candidates, cluster), "--strict-caveats").code == (2 if missing else 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("version", "kind", "right"),

@@ -73,7 +73,7 @@ def report(in_tmp_path, monkeypatch):
     return run
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     out = report(command, cpu="2", replicas=4).stdout

@@ -51,6 +51,7 @@ def key_figures(document):
     return {figure.label: figure.value for figure in document.key_figures}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "label"),
     [

@@ -72,7 +72,7 @@ def test_rows_and_totals_agree_with_the_risks(name, tmp_path):
         assert overview.total(report, rows).startswith(f"{len(first)} of {len(report.workloads)} ")
 
 
-@pytest.mark.slow("only-stuck")
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_summary_is_the_same_with_all_fixes(name, tmp_path):
     write("cluster.json", *CLUSTERS[name])
@@ -83,7 +83,7 @@ def test_summary_is_the_same_with_all_fixes(name, tmp_path):
     assert direct == saved
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "count"),
     [("", 2), ("-o name", 0), ("-o json", 3), ("-o wide", 3), ("-o html", 3), ("--save-fix f", 3)],

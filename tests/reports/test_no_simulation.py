@@ -43,6 +43,7 @@ def called_names(tree):
     return {call.func.id for call in nodes_of(tree, ast.Call) if isinstance(call.func, ast.Name)}
 
 
+@pytest.mark.slow
 def test_reports_do_not_fork_settle_or_decide():
     assert [path for path in SOURCES if uses_the_simulator(syntax_tree(path))] == []
 

@@ -120,6 +120,7 @@ def quota(pods):
     return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": pods}}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("events", "expected"), [("PreSync", 1), ("PostSync", 0)])
 def test_quota_is_raised_in_its_own_step(ask, events, expected):
     assert (

@@ -106,6 +106,7 @@ def test_patch_can_remove_a_misspelled_field_of_a_manifest():
     assert findings(LIVE, [strategic(template(nodeselector=None))], release) == {}
 
 
+@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("changes", "expected"),

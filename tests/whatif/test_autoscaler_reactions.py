@@ -28,6 +28,7 @@ def hpa(utilization=60, container=None, **fields):
     return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec, status=status)
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.parametrize(
     ("autoscaler", "cpu", "replicas"),

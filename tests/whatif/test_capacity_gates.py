@@ -184,6 +184,7 @@ def test_full_node_is_named_if_a_workload_depends_on_it(cpu, pod, full):
     assert [node["node"] for node in measured["fullNodes"]] == full
 
 
+@pytest.mark.slow
 def test_screen_has_every_pool():
     cluster = [node for name in "abcdefghijklmn" for node in pool(name, f"pool-{name}")]
 
@@ -216,6 +217,7 @@ def test_pods_that_nothing_replaces_are_counted():
     assert report["pools"][0]["podsWithoutController"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS)
 @pytest.mark.parametrize("spare", [0, 2])
 def test_full_pool_is_sent_to_its_autoscaler_only_below_its_limit(autoscaler, spare):

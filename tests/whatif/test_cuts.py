@@ -71,6 +71,7 @@ def report_of(question, sizes, options=""):
     return case.run().report if question == "sweep" else case.report()
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("question", [name for name in QUESTIONS if name != "replace-pool"])
 def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     """The small pod prefers the big node, and then leaves too little for the large pod."""

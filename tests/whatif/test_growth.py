@@ -23,6 +23,7 @@ def small(name, count, **pod):
     return app(name, *"a" * count, cpu=10, pod=pod)
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize(
     ("argument", "objects", "added", "verdict"),
     [
@@ -175,7 +176,7 @@ def test_since_names_the_workloads_behind_a_change():
     assert changes == [("web", 1000, 4000)]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("earlier_workloads", "clause"),
     [

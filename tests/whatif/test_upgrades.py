@@ -253,6 +253,7 @@ def test_added_node_can_be_drained_by_name(ask):
     assert ask("drain a1-new-1 --add-node like=a1 -c c.json", c=pool("gke"))[1]["nodes"] == ["a1-new-1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["maxSurge", "maxUnavailable"])
 @pytest.mark.parametrize("value", ["lots", -1, 1.5, "101%", True, [1]])
 def test_invalid_upgradable_value_error_names_the_field(ask, key, value):

@@ -39,6 +39,7 @@ def test_all_rows_have_bars_if_any_changed(report, unchanged, drawn):
     assert [[share.draw_bar for share in shares(row)] for row in totals.rows] == [drawn] * 3
 
 
+@pytest.mark.slow
 def test_wide_output_shows_all_resources_and_more_nodes(report):
     for medium, resources, fullest in (
         (OutputMedium.TABLE, ["cpu", "memory"], 6),
@@ -51,12 +52,14 @@ def test_wide_output_shows_all_resources_and_more_nodes(report):
         assert len(nodes.rows) == fullest
 
 
+@pytest.mark.slow
 def test_fullest_nodes_have_bars_even_if_unchanged(report):
     usages = [replace(node_usage, before=node_usage.after) for node_usage in report.rooms]
     nodes = shown(replace(report, rooms=usages), OutputMedium.WIDE)[-1]
     assert {row.cells[1].draw_bar for row in nodes.rows} == {True}
 
 
+@pytest.mark.slow
 def test_wide_output_has_histogram_of_free_capacity(report):
     wide, page = (
         {item.columns[0].title: item for item in shown(report, medium)}
@@ -66,6 +69,7 @@ def test_wide_output_has_histogram_of_free_capacity(report):
     assert sum(int(row.cells[2].text) for row in wide["free"].rows) == 2 * len(report.rooms)
 
 
+@pytest.mark.slow
 def test_cordoned_nodes_are_marked_and_excluded_from_totals(report):
     result = replace(report, not_counted=[ClosedNode(name="w1", before=None, after="cordoned")])
     assert shown(result, OutputMedium.TABLE)[0].notes == ['"After" excludes 1 cordoned node.']
@@ -73,5 +77,6 @@ def test_cordoned_nodes_are_marked_and_excluded_from_totals(report):
     assert "w1 (cordoned)" in {str(row.cells[2]) for row in nodes.rows}
 
 
+@pytest.mark.slow
 def test_no_tables_without_utilization_data(report):
     assert shown(replace(report, load=[]), OutputMedium.TABLE) == []

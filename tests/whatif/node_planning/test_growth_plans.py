@@ -30,6 +30,7 @@ def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, 
     assert "order-dependent" not in unknown_codes(report)
 
 
+@pytest.mark.slow
 @pytest.mark.all_orders
 @pytest.mark.parametrize(("large_pods", "small_pods", "cost"), [(1, 2, 0.17), (1, 1, 0.1), (2, 3, 0.34)])
 def test_margin_is_bought_in_the_cheapest_node_size(large_pods, small_pods, cost):
@@ -66,6 +67,7 @@ def test_growth_of_single_replicas_is_estimated(percent, node_count):
     assert [pool["nodesAfter"] for pool in growth["ifAllGrow"]] == [node_count]
 
 
+@pytest.mark.slow
 def test_catalogue_type_joins_a_karpenter_pool(ask):
     cluster = nodes()
     cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]

@@ -24,6 +24,7 @@ def problem(**changes):
     return PackingProblem(**known | changes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "nodes", "cost"),
     [

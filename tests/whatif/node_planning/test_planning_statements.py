@@ -35,6 +35,7 @@ def test_rollout_that_worsens_a_node_loss_does_not_make_the_bare_minimum_the_pla
     assert (len(safe["nodes"]), safe["safety"]["minimum"]["nodes"]) == (int(is_failing_today), 4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("others", "competes"), [(app("api", *"aa", cpu=800), True), (app("api", "a", cpu=2000), False)]
 )

@@ -77,6 +77,7 @@ def test_safe_plan_is_verified_in_every_order_whatever_it_costs(command, monkeyp
     assert (pool_size(report), unknown_codes(report), survived) == (7, set(), set(range(12)))
 
 
+@pytest.mark.slow
 @both_plans
 @pytest.mark.parametrize("risk", [None, EstimatedRisk(DisruptionKind.NODE_LOSS, "cpu", needs_bad_luck=False)])
 def test_simulation_corrects_a_model_that_is_always_wrong(command, risk, monkeypatch):
@@ -107,6 +108,7 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
     assert list(failures(cluster.session, [], removed)) == []
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
 def test_screen_and_json_have_the_same_exit_code(replicas, codes):
     case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])
@@ -142,6 +144,7 @@ def test_safe_shrink_drains_its_nodes_in_several_sequences(tmp_path, monkeypatch
     assert (len(sequences), len(set(map(frozenset, sequences)))) == (4, 1)
 
 
+@pytest.mark.slow
 def test_full_zone_does_not_keep_the_nodes_of_other_zones():
     in_a = [name for name, zone in ZONES.items() if zone == "a"]
     zonal = app("zonal", [*in_a, *in_a[:2]], 1500, nodeSelector={m.ZONE: "a"})

@@ -93,7 +93,7 @@ def test_long_list_skips_the_dear_types_and_has_estimates_only_in_the_safe_plan(
     assert (pool["options"][0]["cost"], len(pool["notCompared"])) == (0.4, 33)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "node_type"), [(1000, "medium"), (6000, "large")])
 def test_catalogue_type_joins_the_pool_that_the_pods_need(cpu, node_type):
     spec = m.pod_spec(cpu, **ON_DATA, **m.one_per_node("store"))
