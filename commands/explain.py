@@ -218,7 +218,7 @@ def explain(
             allowed=report.allowed,
             loaded=loaded,
         )
-        if selection.pending and selection.requests and report.output is Format.NAME:
+        if selection.pending and selection.requests and report.output is Format.NAME and not report.quiet:
             print_stderr("-o name prints only each pod's node. simulate -o name also prints the pod.", "hint")
         node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
         search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)

@@ -74,6 +74,11 @@ _HINTS: Final = (
         "To scale each HPA to its maximum, use --replicas max.",
     ),
     ("compare", "--from-version", "To set the version of the first run, use --kubernetes-version VERSION."),
+    (
+        "sweep",
+        "--scale --replicas --add-node --remove-node --grow --axis --vary",
+        "A sweep takes its changes from the axes of its file, as in docs/guides/sweeps.md.",
+    ),
     ("drain", "--all", "To drain all nodes together, pass '*'. To try each alone, run kschedctl check."),
     (
         "explain simulate capacity check gate drain plan",
@@ -109,8 +114,6 @@ def option_hints(context: Context, flag: str) -> Iterator[str]:
     }
     if names := get_close_matches(flag.lstrip("-"), usage_by_name, cutoff=_MIN_SIMILARITY):
         yield f"did you mean {' or '.join(usage_by_name[name] for name in names)}?"
-    if context.command.name == "sweep":
-        yield "A sweep takes its changes from the axes of its file, as in docs/guides/sweeps.md."
     root = context.find_root()
     if owners := [name for name, command in _subcommands(root.command, root) if flag in _options_of(command)]:
         yield f"these commands have {flag}: {', '.join(owners)}"

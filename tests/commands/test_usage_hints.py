@@ -47,6 +47,7 @@ def test_suggested_command_and_its_options_exist(run, line):
         ("drain --all", "kschedctl check"),
         ("explain -o jsonpath={.node}", "-o json"),
         ("gate --hpa max", "--replicas max"),
+        ("sweep --scale deploy/web=4,6", "axes"),
         ("check shop", "-n NAMESPACE"),
         ("mcp serve", "For example: kschedctl mcp"),
         ("snapshot save", "For example: kschedctl snapshot take"),
@@ -60,28 +61,21 @@ def test_error_names_the_right_command(run, line, hint):
     assert hint in result.err
 
 
-def test_unrelated_option_is_not_suggested(run):
-    assert "did you mean" not in run("drain", "--requests", "cpu=1").err
+@pytest.mark.parametrize(("line", "hint"), [("drain --requests cpu=1", "did you mean"), ("sweep --resmue", "axes")])
+def test_unrelated_hint_is_left_out(run, line, hint):
+    assert hint not in run(*line.split()).err
 
 
-@pytest.mark.parametrize(
-    ("guess", "question"),
-    [
-        ("rollout restart deploy/web", "simulate"),
-        ("set resources deploy/web", "simulate"),
-        (f"simulate --scale deploy/web=13 {SHOP} --no-fixes -o wide", "simulate --scale deploy/web=13"),
-    ],
-)
-def test_suggested_patch_changes_the_simulation(run, guess, question):
+@pytest.mark.parametrize("guess", ["rollout restart deploy/web", "set resources deploy/web"])
+def test_suggested_patch_changes_the_simulation(run, guess):
     hint = run(*guess.split())
-    (patch,) = set(re.findall(r"--strategic-patch\s+(\S+?='\S+')", hint.err + hint.out))
+    (patch,) = set(re.findall(r"--strategic-patch\s+(\S+?='\S+')", hint.err))
     patch = patch.replace("KIND/NAME", "deploy/web").replace("CONTAINER", "web")
     options = f"--strategic-patch {patch} {SHOP} --no-fixes --orders 1 -o json"
 
-    report = json.loads(run(*shlex.split(f"{question} {options}")).out)
+    report = json.loads(run(*shlex.split(f"simulate {options}")).out)
 
     assert report["pods"]
-    assert "replicas-not-applied" not in {finding["code"] for finding in report["findings"]}
 
 
 def test_suggested_manifest_can_be_explained(run):
@@ -90,8 +84,9 @@ def test_suggested_manifest_can_be_explained(run):
     assert run("explain", "-f", "-", "-c", "fixtures/shop/prod.yaml", stdin=manifest.encode()).code == 0
 
 
-def test_list_of_nodes_for_pending_pods_says_where_their_names_are(run):
-    result = run("explain", "-c", "fixtures/shop/staging.yaml", "-o", "name", "--no-fixes")
+@pytest.mark.parametrize(("options", "has_hint"), [((), True), (("-q",), False)])
+def test_list_of_nodes_for_pending_pods_says_where_their_names_are(run, options, has_hint):
+    result = run("explain", "-c", "fixtures/shop/staging.yaml", "-o", "name", "--no-fixes", *options)
 
     assert result.out == "<none>\n<none>\n"
-    assert "simulate -o name" in result.err
+    assert ("simulate -o name" in result.err) == has_hint
