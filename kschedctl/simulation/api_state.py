@@ -52,8 +52,8 @@ from kschedctl.workloads.workload import key_of
 
 if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.objects.proposal import Proposal
     from kschedctl.simulation.pool_move import PoolMove
-    from kschedctl.workloads.replica_bounds import ReplicaBounds
     from kschedctl.workloads.right_sizing import RightSizing
 
 TERMINATION_GRACE: Final = 300
@@ -146,7 +146,7 @@ class ApiState(Store):
         scaled_workloads: Scaled workloads to reconcile, as an ordered set.
         replica_mode: The bound that autoscaled workloads are to be moved to.
         ignored_scaling: Why requested replica counts were not simulated.
-        exceeded_bounds: For those of the reasons that are an autoscaler's maximum, its bounds and the count.
+        scaling_proposals: The edits that let a count apply, for the entries of `ignored_scaling` that have any.
         changed_nodes: The previous versions of updated nodes whose DaemonSet pods need reconciling.
         max_equivalent_pods: How many equivalent pods a workload creates at most. None means no limit.
         extra_copies: How many more pods each workload wants beyond that limit.
@@ -255,7 +255,7 @@ class ApiState(Store):
         self.scaled_workloads: dict[WorkloadKey, None] = {}
         self.replica_mode = ReplicaMode.CURRENT
         self.ignored_scaling: list[str] = []
-        self.exceeded_bounds: dict[str, tuple[ReplicaBounds, int]] = {}
+        self.scaling_proposals: dict[str, list[Proposal]] = {}
         self.dropped_fields: list[DroppedFields] = []
         self.changed_nodes: dict[str, Node] = {}
         self.extra_copies: dict[WorkloadKey, int] = {}

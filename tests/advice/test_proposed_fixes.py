@@ -8,6 +8,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, container, cron_job, gate, job, labeled, patched, web, with_fix
 from tests.support.check_clusters import app, hpa
+from tests.support.findings import scaled_object
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 commands = pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
@@ -89,6 +90,22 @@ WRONG_MANIFESTS = {
 @pytest.mark.parametrize(("manifest", "expected"), WRONG_MANIFESTS.values(), ids=WRONG_MANIFESTS)
 def test_wrong_manifest_gets_the_edits_that_pass(command, manifest, expected):
     assert list(map(edits, passing_fixes(Case(command, NODES, [manifest])))) == expected
+
+
+@pytest.mark.parametrize(
+    ("autoscaler", "field"),
+    [
+        (hpa(1, 3), "maxReplicas"),
+        (scaled_object(scaleTargetRef={"name": "web"}, maxReplicaCount=3), "maxReplicaCount"),
+    ],
+)
+@pytest.mark.parametrize(("replicas", "fits"), [(4, True), (400, False)])
+def test_maximum_is_raised_to_a_requested_count_only_if_that_fits(autoscaler, field, replicas, fits):
+    case = Case(f"simulate --scale shop/deploy/web={replicas}", [*NODES, *app("web", "a1"), autoscaler])
+
+    fixes = [fix for fix in case.run().report["fixes"] if fix["proof"] == "passes"]
+
+    assert ([(field, replicas)] in map(edits, fixes)) == fits
 
 
 REPEATED_ENTRIES = {

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import shlex
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
@@ -22,14 +20,13 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.embedded_template import ELASTIC
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.limits import MAX_GENERATED_PODS
-from kschedctl.workloads.workload import key_of, user_facing_key
+from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod
     from kschedctl.simulation.api_state import ApiState
     from kschedctl.simulation.simulator import Simulator
     from kschedctl.whatif.simulate import SimulationResult
-    from kschedctl.workloads.replica_bounds import ReplicaBounds
 
 REPLICAS_NOT_APPLIED = register(
     "replicas-not-applied",
@@ -76,18 +73,6 @@ _MAX_TRIAL_PODS: Final = 5000
 """The most replicas that a trial adds to a workload at once, and the largest fallback for which a fix is sought."""
 
 
-def _maximum_step(bounds: ReplicaBounds, replicas: int) -> str:
-    autoscaler = bounds.source
-    field = bounds.field_of("max")
-    title = title_of(key_of(autoscaler))
-    step = f"Raise {field} of {title} to {replicas}, or ask for at most {bounds.maximum} replicas"
-    if not isinstance(autoscaler, HorizontalPodAutoscaler):  # custom resources take no strategic merge patch
-        return step
-    patch = json.dumps({"spec": {field: replicas}}, separators=(",", ":"))
-    reference = shlex.quote(f"{autoscaler.namespace}/hpa/{autoscaler.name}")
-    return f"{step}. Add --strategic-patch {reference}='{patch}' to simulate the higher maximum"
-
-
 @runs_on(SettledCluster)
 def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the counts that were not applied. Unreadable autoscalers count only for a bound or for growth."""
@@ -95,8 +80,7 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     changes = settled_cluster.result.spec.changes
     gaps = settled_cluster.cluster.gaps
     for reason in dict.fromkeys(api_state.ignored_scaling):
-        exceeded = api_state.exceeded_bounds.get(reason)
-        yield REPLICAS_NOT_APPLIED.finding(split_words(reason), next_step=_maximum_step(*exceeded) if exceeded else "")
+        yield REPLICAS_NOT_APPLIED.finding(split_words(reason), proposals=api_state.scaling_proposals.get(reason, ()))
     from kschedctl.whatif.changes.changes import Autoscale
     from kschedctl.whatif.changes.growth import Grow
 

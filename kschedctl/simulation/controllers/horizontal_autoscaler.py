@@ -130,7 +130,7 @@ class HorizontalAutoscaler(Controller):
             )
             api_state.ignored_scaling.append(reason)
             if replicas > replica_bounds.maximum:
-                api_state.exceeded_bounds[reason] = replica_bounds, replicas
+                api_state.scaling_proposals[reason] = [replica_bounds.raised("max", replicas)]
         if replica_mode is ReplicaMode.CURRENT and applied_workload and replica_bounds.is_active(replicas):
             self._awaited_workloads[scale_target_key(replica_bounds.source)] = replica_bounds
         if desired_replicas != replicas:
