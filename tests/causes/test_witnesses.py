@@ -9,6 +9,7 @@ from tests.support.causes import NO_REQUESTS
 from tests.support.check_cases.common import enforcing
 
 TAINT = {"key": "team", "value": "search", "effect": "NoSchedule"}
+CORDONED = {"unschedulable": True, "taints": [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]}
 ON_OWN_NODES = m.pod_spec(100, nodeSelector={"disk": "nvme"}, tolerations=[TAINT])
 SANDBOXED = m.pod_spec(100, runtimeClassName="sandbox")
 
@@ -133,6 +134,17 @@ def test_cluster_is_not_blamed_for_what_the_release_changes(report_for, kind, re
     report = report_for("gate -f r.json --no-fixes", [enforcing("baseline"), *own_nodes(), *live], [manifest])
 
     assert changed(report) == []
+
+
+@pytest.mark.parametrize("node_spec", [CORDONED, {"taints": [TAINT]}], ids=["cordon", "taint"])
+@pytest.mark.parametrize(("zone", "is_blamed"), [("d", True), ("nowhere", False)])
+def test_changed_node_is_blamed_only_if_the_pod_could_otherwise_use_it(report_for, node_spec, zone, is_blamed):
+    node = s.node("d1", zone="d") | {"spec": node_spec}
+    release = m.deployment("api", 1, m.pod_spec(100, nodeSelector={m.ZONE: zone}))
+
+    report = report_for("gate -f r.json --no-fixes", [node, *running(m.pod_spec(100), "d1")], [release])
+
+    assert bool(changed(report)) == is_blamed
 
 
 def test_default_that_a_limit_range_has_lost_is_named(report_for):

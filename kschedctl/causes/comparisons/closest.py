@@ -167,7 +167,7 @@ class _Search:
         for candidate in islice(failing_like_best, _MAX_NAMED_NODES):
             yield from candidate.mismatches
         reported_patterns = {best_pattern}
-        for candidate in candidates:
+        for candidate in (candidate for candidate in candidates if not _only_adds_changes(candidate, best)):
             pattern = _failure_pattern(candidate)
             if (candidate.is_eligible or candidate.is_only_cordoned) and pattern not in reported_patterns:
                 reported_patterns.add(pattern)
@@ -392,6 +392,17 @@ def _failure_pattern(candidate: _Candidate) -> tuple[object, ...]:
     return tuple(
         (mismatch.needs, mismatch.has and mismatch.has.path, mismatch.distance) for mismatch in candidate.mismatches
     )
+
+
+def _only_adds_changes(candidate: _Candidate, other: _Candidate) -> bool:
+    """Return whether a candidate would still fail for good like `other` if its known changes were undone.
+
+    Those changes, such as a new cordon, then have no say in why the pod is pending.
+    """
+    unchanged = [mismatch for mismatch in candidate.mismatches if mismatch.distance != Distance.CHANGED]
+    if not other.lasting or len(unchanged) == len(candidate.mismatches):
+        return False
+    return _failure_pattern(candidate._replace(mismatches=unchanged)) == _failure_pattern(other)
 
 
 def _is_taint(mismatch: Mismatch) -> bool:
