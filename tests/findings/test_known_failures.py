@@ -85,7 +85,6 @@ def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, cod
     assert [finding["accepted"] for finding in report["findings"] if finding["code"] == code] == [True]
 
 
-@pytest.mark.slow(keep=20)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_healthy_twin_passes_in_strict_mode(report_of, command, code):
     exit_code, report = report_of(command, BLOCKERS[code][1], "--strict-caveats")

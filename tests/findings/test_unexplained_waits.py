@@ -80,7 +80,6 @@ TWINS = {
 }
 
 
-@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("name", TWINS)
 def test_only_the_healthy_twin_passes(name, command):
