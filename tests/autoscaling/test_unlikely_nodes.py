@@ -182,5 +182,6 @@ def test_plan_cannot_use_a_node_type_whose_only_zone_is_dead():
     shapes = [{"name": "general", "like": "a1", "zones": ["eu-west-1b"]}]
     catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}
 
-    with pytest.raises(AssertionError, match="no node type is left"):
-        Case("plan --catalogue types.json", zone_outage(), types=catalogue).report()
+    result = cli.ask("plan --catalogue types.json", zone_outage(), exit_codes=(2,), types=catalogue)
+
+    assert "no node type is left" in result.stderr
