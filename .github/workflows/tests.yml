@@ -24,7 +24,7 @@ jobs:
         python: ["3.11", "3.13"] # the oldest and the newest in pyproject.toml
     # This image has conda, which installs the control plane, and Chromium and npm for the browser tests.
     runs-on: ubuntu-24.04
-    # The full run takes about three CPU hours, and must finish even if a slow runner gives it only one core.
+    # The full run takes hours, and must finish even if a slow runner gives it only one core.
     timeout-minutes: ${{ (inputs.full || github.event_name == 'schedule') && 330 || 90 }}
     steps:
       - uses: actions/checkout@v5
