@@ -44,7 +44,11 @@ def items(done):
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
 def test_output_matches_golden_file(run, golden, verb, output):
     result = run(verb, "-o", output, "-c", write_yaml("cluster.yaml", MIXED))
-    assert (result.code, result.err) == (1, "")
+    # Only explain's list of nodes leaves out the pods' names, so only it has a hint.
+    expected_labels = ["hint"] if (verb, output) == ("explain", "name") else []
+
+    assert result.code == 1
+    assert [line.partition(":")[0] for line in result.err.splitlines()] == expected_labels
     golden(STORED / f"{verb}-pending-{output}.txt", result.out)
 
 
