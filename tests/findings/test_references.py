@@ -248,7 +248,6 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(strict_outcome, run,
     assert (outcome(done.code, done.out), json.loads(done.out)["wanted"]) == (PASSES, 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("field", "known"),

@@ -301,8 +301,8 @@ class WhatChanged:
             typos_in_dependencies += near_misses(_object_key(dependency), dependency, (), self._vocabulary)
 
         return [
-            # A difference that is undone by a removal comes later, because correcting a value loses less.
-            *(suspect for suspect in differences if not suspect.looks_meant and _writes_a_value(suspect)),
+            # Taking back a new field comes later, because correcting its value loses less.
+            *(suspect for suspect in differences if not suspect.looks_meant and _restores_a_value(suspect)),
             *self._mismatch_edits.corrections(mismatches, running),
             *(suspect for suspect in shown_by_running_pods if not suspect.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
@@ -474,9 +474,9 @@ def _effect(suspect: Suspect) -> object:
     return suspect.evidence[0].owner, *edits, repr(suspect.changes)
 
 
-def _writes_a_value(suspect: Suspect) -> bool:
-    """Return whether a suspect's patch adds or replaces something, and does not only remove."""
-    return any(operation["op"] != "remove" for operation in suspect.operations)
+def _restores_a_value(suspect: Suspect) -> bool:
+    """Return whether a suspect brings back an earlier value, and does not only take back a new field."""
+    return any(field.before for field in suspect.evidence)
 
 
 def _is_version_label_of_job(field: SuspectField) -> bool:
