@@ -395,7 +395,7 @@ def _failure_pattern(candidate: _Candidate) -> tuple[object, ...]:
 
 
 def _only_adds_changes(candidate: _Candidate, other: _Candidate) -> bool:
-    """Return whether a candidate would still fail for good like `other` if its known changes were undone.
+    """Return whether a candidate would fail permanently, as `other` does, if its known changes were undone.
 
     Those changes, such as a new cordon, then have no say in why the pod is pending.
     """
