@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import applied_namespace, default_node, default_pod_spec
 from kschedctl.objects.apps import Deployment, Job, JobStatus, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
-from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
@@ -225,22 +225,24 @@ def with_live_state(workload: Workload, old_workload: TopLevel | None) -> Worklo
         if isinstance(old_workload, Job) and not _needs_recreating(workload, old_workload):
             return replace(workload, status=old_workload.status)
         return workload if workload.status == JobStatus() else replace(workload, status=JobStatus())
+    if isinstance(old_workload, WORKLOAD_TYPES):
+        workload = _with_live_account(workload, old_workload)
     if not isinstance(workload, ReplicatedWorkload) or not isinstance(old_workload, ReplicatedWorkload):
         return workload
     replicas = old_workload.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
-    live_template = old_workload.spec.template
-    template = live_template if is_paused(workload) else _with_live_account(workload.spec.template, live_template)
+    template = old_workload.spec.template if is_paused(workload) else workload.spec.template
     return replace(workload, spec=replace(workload.spec, replicas=replicas, template=template))
 
 
-def _with_live_account(template: PodTemplateSpec, live: PodTemplateSpec) -> PodTemplateSpec:
+def _with_live_account(workload: Workload, live: Workload) -> Workload:
     """The API server refills serviceAccountName from serviceAccount, which a manifest must clear explicitly."""
-    spec = template.spec
-    if spec.service_account_name or not live.spec.service_account_name or not isinstance(spec, ManifestPodSpec):
-        return template
+    spec = pod_template(workload).spec
+    live_account = pod_template(live).spec.service_account_name
+    if spec.service_account_name or not live_account or not isinstance(spec, ManifestPodSpec):
+        return workload
     if "serviceAccount" in (spec.written.get("spec") or {}):
-        return template
-    return replace(template, spec=replace(spec, service_account_name=live.spec.service_account_name))
+        return workload
+    return with_pod_spec(workload, replace(spec, service_account_name=live_account))
 
 
 def apply_manifests(world: ApiState, objects: Iterable[TopLevel], rollout: RolloutMode) -> None:

@@ -4,9 +4,12 @@ import pytest
 
 from kschedctl.causes.suspects.differences import undone_differences
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import patched
+from tests.support.cases import cron_job
+from tests.support.references import BASE
+from tests.support.running_workloads import on_nodes, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -51,22 +54,67 @@ def test_update_cannot_return_to_a_beta_label():
     assert result.exit_code == 1
 
 
-def web(**fields):
-    return m.deployment("web", 1, m.pod_spec(100, **fields))
+def workload(kind, cpu=100, **fields):
+    if kind == "CronJob":
+        return cron_job(cpu, fields)
+    return m.workload(kind, "web", m.pod_spec(cpu, **fields))
 
 
-ACCOUNTS = [m.manifest("v1", "ServiceAccount", "default", m.NAMESPACE)]
+def cluster_using(kind, account):
+    accounts = [m.manifest("v1", "ServiceAccount", name, m.NAMESPACE) for name in ("default", "present")]
+    live = workload(kind, serviceAccountName=account)
+    spec = m.pod_spec(100, serviceAccountName=account)
+    if kind == "Deployment":
+        return [*BASE, *accounts, *on_nodes(live, "a1")]
+    pods = [running(live, f"web-{node}", spec, node) for node in ("a1", "a2")] if kind == "DaemonSet" else []
+    return [*BASE, *accounts, live, *pods]
 
 
+each_kind = pytest.mark.parametrize("kind", ["Deployment", "DaemonSet", "CronJob"])
+
+
+@each_kind
 @pytest.mark.parametrize(
-    ("fields", "exit_code"),
-    [({}, 1), ({"serviceAccountName": "default"}, 0), ({"serviceAccountName": "", "serviceAccount": ""}, 0)],
-    ids=["omitted", "default", "both cleared"],
+    ("live_account", "fields", "exit_code"),
+    [
+        pytest.param("absent", {}, 1, id="omitted"),
+        pytest.param("present", {}, 0, id="omitted, and it exists"),
+        pytest.param("absent", {"serviceAccountName": "default"}, 0, id="default"),
+        pytest.param("absent", {"serviceAccountName": "", "serviceAccount": ""}, 0, id="both cleared"),
+    ],
 )
-def test_omitted_service_account_returns_from_its_alias(fields, exit_code):
-    live = patched(web(serviceAccountName="absent"), metadata={"uid": "web"})
+def test_omitted_service_account_returns_from_its_alias(kind, live_account, fields, exit_code):
+    release = [workload(kind, cpu=200, **fields)]
 
-    assert cli.ask("gate --no-fixes", [m.node("a1"), *ACCOUNTS, live], [web(**fields)]).exit_code == exit_code
+    result = cli.ask("gate --no-fixes --strict-caveats", cluster_using(kind, live_account), release)
+
+    assert result.exit_code == exit_code
+
+
+@pytest.mark.slow("removed")
+@each_kind
+@pytest.mark.parametrize("option", ["--patch", "--strategic-patch"])
+@pytest.mark.parametrize(
+    ("live_account", "fields", "exit_code"),
+    [
+        pytest.param("absent", {"serviceAccountName": None}, 1, id="removed"),
+        pytest.param("absent", {"serviceAccountName": ""}, 1, id="emptied"),
+        pytest.param("present", {"serviceAccountName": None}, 0, id="removed, and it exists"),
+        pytest.param("absent", {"serviceAccountName": None, "serviceAccount": None}, 0, id="both removed"),
+        pytest.param("present", {"serviceAccountName": None, "serviceAccount": "absent"}, 1, id="new alias"),
+    ],
+)
+def test_service_account_that_a_patch_removes_returns_from_its_alias(kind, option, live_account, fields, exit_code):
+    patch = {"metadata": {"labels": {"version": "2"}}, "spec": fields}
+    for name in reversed(template_path(kind)):
+        patch = {name: patch}
+    cluster = cluster_using(kind, live_account)
+    live = workload(kind)
+    patch |= {name: live[name] for name in ("apiVersion", "kind", "metadata")}
+
+    result = cli.ask(f"simulate --no-fixes --strict-caveats {option} patch.json", cluster, patch=patch)
+
+    assert result.exit_code == exit_code
 
 
 def test_undoing_an_added_service_account_names_the_default():

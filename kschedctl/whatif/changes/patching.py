@@ -13,6 +13,7 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.field_digests import with_field_digests
+from kschedctl.objects.json_patch import add_op, apply_patch
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -25,6 +26,7 @@ from kschedctl.sources.auxiliary_objects import auxiliary_problems
 from kschedctl.sources.line_map import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.changes.decoding import check_workload
 from kschedctl.whatif.changes.known_fields import has_whole_template, known_document, with_summaries, without_summaries
 from kschedctl.whatif.changes.patch_formats import Original, Patcher
@@ -52,7 +54,7 @@ def patch_object(
     """
     written, is_complete = _last_write(world, old)
     old = with_field_digests(old, written) if is_complete else old
-    new, patched = patched_object(old, patcher, failure, written)
+    new, patched = patched_object(old, lambda original: _with_account_alias(patcher(original)), failure, written)
     if recreate:
         world.submit(AdmissionRequest.deletion(old, place=place))
         if isinstance(old, PersistentVolumeClaim):  # other kinds are recreated in a way that keeps their volumes
@@ -73,6 +75,22 @@ def patch_object(
     else:
         apply_object(world, new, RolloutMode(rollout))
     return patched
+
+
+def _with_account_alias(patched: PartialDocument) -> PartialDocument:
+    """Refill an empty serviceAccountName from serviceAccount, as the API server does.
+
+    A live object has the same name in both fields, although the input stores only the first.
+    """
+    path = (*template_path(patched.old["kind"]), "spec")
+    spec = mapping_at(patched.new, *path)
+    if patched.is_whole((*path, "serviceAccount")):
+        alias = spec.get("serviceAccount")
+    else:
+        alias = mapping_at(patched.old, *path).get("serviceAccountName")
+    if not spec or not alias or spec.get("serviceAccountName"):
+        return patched
+    return replace(patched, new=apply_patch(patched.new, [add_op(alias, *path, "serviceAccountName")]))
 
 
 def _last_write(world: ApiState, obj: TopLevel) -> tuple[Mapping[str, Any], bool]:
