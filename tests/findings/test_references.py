@@ -265,6 +265,17 @@ def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, kno
     assert "ordrs to orders" in run_on(command, [*BASE, *LISTS, *web(), known], release)[1]
 
 
+@pytest.mark.parametrize("command", ["gate", "simulate"])
+def test_new_service_account_is_created_before_it_is_given_up(run_on, command):
+    release = [m.deployment("web", 1, NEEDS["ServiceAccount"])]
+
+    _, out = run_on(command, [*BASE, *LISTS, *web()], release, "-o", "json")
+
+    steps = [fix["steps"][0] for fix in json.loads(out)["fixes"]]
+    assert steps[0]["kind"] == "new-service-account"
+    assert all(step["consequence"] for step in steps)
+
+
 def test_undoing_another_change_does_not_bring_back_a_pruned_object(strict_outcome, run):
     write_list("base.json", [named("ServiceAccount")])
     changed = NEEDS["ServiceAccount"] | {"nodeSelector": {m.HOSTNAME: "a2"}}

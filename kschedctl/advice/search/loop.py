@@ -158,6 +158,8 @@ class _Search:
 
     def _is_worth_asking(self, source: StepSource, start: Failures) -> bool:
         kinds = {step.kind for step in self._harmless}
+        if source.handles_refusals:
+            kinds.discard(FixKind.WORKAROUND)  # Meeting the rule that refuses the pods is better than avoiding it.
         if source.is_per_workload and kinds and len(start.workloads) > 1:
             return False
         if source.kind in (FixKind.UNDO, FixKind.EDIT) and not kinds.isdisjoint(MISTAKE_KINDS):

@@ -44,6 +44,12 @@ from kschedctl.workloads import WorkloadKey
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
 _ACCOUNT: Final = "serviceAccountName"
 """Removing it has no effect, because the API server refills it from its deprecated alias."""
+_ESSENTIAL_ADDITIONS: Final = {
+    "containers": FixKind.UNDO.consequence,
+    "initContainers": FixKind.UNDO.consequence,
+    _ACCOUNT: "The pods then lack the roles and cloud identity of their own ServiceAccount.",
+}
+"""The fields whose new values a release needs in order to work, each with the warning for taking the value back."""
 _MISTAKEN_GROWTH: Final = 100
 """An amount that grows by this factor or more is taken for a mistake."""
 
@@ -87,15 +93,16 @@ def undone_differences(
             looks_meant=all(_looks_meant(difference, is_known) for difference in group),
             is_difference=True,
         )
-        if any(map(_adds_container, group)):  # The release would not work without it.
-            suspect = replace(suspect, kind=FixKind.WORKAROUND, note=FixKind.UNDO.consequence)
+        if consequence := next(filter(None, map(_consequence_of_removal, group)), ""):
+            suspect = replace(suspect, kind=FixKind.WORKAROUND, note=consequence)
         suspects.append(suspect)
     return suspects
 
 
-def _adds_container(difference: FieldDifference) -> bool:
+def _consequence_of_removal(difference: FieldDifference) -> str:
+    """Return the warning for taking back an essential addition, or "" for any other difference."""
     path = difference.path[:-1] if isinstance(difference.path[-1], int) else difference.path
-    return difference.old is None and path[-1] in ("containers", "initContainers")
+    return _ESSENTIAL_ADDITIONS.get(str(path[-1]), "") if difference.old is None else ""
 
 
 def _group_key(difference: FieldDifference) -> object:

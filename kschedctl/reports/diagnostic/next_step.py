@@ -34,9 +34,9 @@ def step_of_fix(fix: FixReport, scope: str = "") -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested. See `proof_label` for `scope`."""
     actions = [_action(step, fix) for step in fix.steps]
     limits = list(proof_limits(fix))
-    if fix.kinds == [FixKind.UNCORDON]:
-        # An alternative is shown without its price, but no test shows whether maintenance is over.
-        limits[:0] = [sentence for action in actions for sentence in action.price]
+    if fix.kinds in ([FixKind.UNCORDON], [FixKind.WORKAROUND]):
+        # An alternative is shown without its price, but no test shows whether these steps are acceptable.
+        limits[:0] = [as_sentence(step.consequence) for step in fix.steps if step.consequence]
     return NextStep(
         actions or [StepAction(fix.text)],
         proof_label(fix, scope),
