@@ -7,7 +7,6 @@ import math
 import os
 import signal
 import sys
-import zlib
 from collections import defaultdict
 from functools import cache
 from pathlib import Path
@@ -53,7 +52,7 @@ def pytest_configure(config):
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
     config.addinivalue_line("markers", "sampled(name='seed'): without --full, run this parameter's first values")
-    config.addinivalue_line("markers", "slow(*ids, keep=0): without --full, run only these cases, or this many")
+    config.addinivalue_line("markers", "slow(*ids): without --full, run only the cases whose ids start like these")
     config.addinivalue_line("markers", "all_orders: always repeat tight simulations as often as the program does")
     config.addinivalue_line("markers", "golden: compares with a stored file (set for every user of that fixture)")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
@@ -99,7 +98,7 @@ def pytest_itemcollected(item):
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     """Thin out `slow` and `sampled` tests, except those that an argument names."""
-    if config.getoption("--full"):
+    if config.getoption("--full") or config.getoption("--regenerate"):
         return
     dropped = {*_slow_cases(items), *_unsampled_cases(items)}
     names = {argument.rpartition("::")[2] for argument in config.args if "::" in argument}
@@ -109,14 +108,10 @@ def pytest_collection_modifyitems(config, items):
 
 
 def _slow_cases(items):
-    cases_by_test = defaultdict(list)
     for item in items:
         marker = item.get_closest_marker("slow")
         if marker and not item.name.partition("[")[2].startswith(marker.args):
-            cases_by_test[item.function, marker.kwargs.get("keep", 0)].append(item)
-    for (_, kept_count), cases in cases_by_test.items():
-        # Unlike a stride, a hash varies all parameters, and a new case does not shift the choice.
-        yield from sorted(cases, key=lambda case: zlib.crc32(case.name.encode()))[kept_count:]
+            yield item
 
 
 def _unsampled_cases(items):

@@ -151,7 +151,6 @@ def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inp
             ElementTree.fromstring(result.out)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("columns", ["40", "60", "80", "97"])
 @pytest.mark.parametrize(
     "arguments",
@@ -178,7 +177,6 @@ def test_error_message_is_escaped_onto_one_line(capsys):
     assert capsys.readouterr().err == "error: one\\u{1b}\\u{a}::error::two\n"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "text",
     [

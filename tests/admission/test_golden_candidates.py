@@ -61,7 +61,6 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
                 yield scenario["name"], result, admit_in_context(admission, candidate)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.corpus(["file"], corpus_files)
 def test_invalid_pods_are_rejected_with_the_api_server_messages(file: GoldenFile) -> None:
     same: list[bool] = []

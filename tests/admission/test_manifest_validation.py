@@ -22,7 +22,6 @@ def sample(type_name):
     return {model.attribute_map[name]: sample(field_type) for name, field_type in model.openapi_types.items()}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("api_version", "kind"),
     [

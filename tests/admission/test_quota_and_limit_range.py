@@ -72,7 +72,6 @@ def code_and_text(result):
 _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 
 
-@pytest.mark.slow(keep=1)
 @_BOTH
 @pytest.mark.parametrize(
     ("quota", "why"),
@@ -100,7 +99,6 @@ def test_pod_without_limit_required_by_quota_is_not_created(run, effects):
     assert "ResourceQuota default/q requires limits.memory, missing in container c" in output
 
 
-@pytest.mark.slow(keep=2)
 @_BOTH
 @pytest.mark.parametrize(
     ("strategy", "code", "text"),
@@ -151,7 +149,6 @@ def test_preemption_works_in_namespace_with_resource_quota(run, effects):
     assert (code, "preempted by pod default/boss" in output) == (1, True)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("limits", "why"),

@@ -67,7 +67,7 @@ def random_value(kind: types.Type, rng: random.Random) -> Any:
     return {}
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
 def test_admission_never_crashes_on_random_pods(seed: int) -> None:
     rng = random.Random(seed)

@@ -20,7 +20,6 @@ def namespace(name=m.NAMESPACE, level=None):
     return m.manifest("v1", "Namespace", name, metadata={"name": name, "labels": labels})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", r.APPLIES)
 def test_manifest_that_the_api_server_would_reject_is_a_caveat(ask, case):
     live, applied, rejected = r.APPLIES[case]
@@ -35,7 +34,6 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"])
 @pytest.mark.parametrize(
     ("live", "code"),
@@ -53,7 +51,6 @@ def test_every_command_reports_an_admission_rejection_once(ask, command, live, c
     assert caveats(report).count(code) == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "gate -f m.json"])
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_workload_with_an_invalid_template_is_a_no(ask, command, replicas):
@@ -75,7 +72,6 @@ def test_pvc_grows_only_if_its_storage_class_allows_it(ask, allowed):
     assert ("apply-rejected" in caveats(report)) == (not allowed)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("node_systems", "fields", "weight"),
     [
@@ -182,7 +178,6 @@ POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("template", "spec", "objects", "fails"),
     [
@@ -216,7 +211,6 @@ def test_replacement_pod_goes_through_admission_again(ask, template, spec, objec
         assert ask(f"{command} -c c.json", **files)[0] == fails, command
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", r.EVICTED_JOBS)
 def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     fields, fails = r.EVICTED_JOBS[case]
@@ -230,7 +224,6 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == fails
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "evicted"),
     [
@@ -252,7 +245,6 @@ def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, exp
         assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == (limit < evicted)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["preempt m.json -c c.json", SIMULATE])
 @pytest.mark.parametrize("node", ["a1", "b1"], ids=["victim", "victim-of-a-replacement"])
 @pytest.mark.parametrize("limit", [0, 1])

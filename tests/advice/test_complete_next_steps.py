@@ -126,7 +126,6 @@ def openshift(annotations):
     return [worker, m.node("infra"), namespace, scheduler]
 
 
-@pytest.mark.slow(keep=1)
 @both_commands
 def test_default_node_selector_is_turned_off_at_the_namespace(command):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(10))

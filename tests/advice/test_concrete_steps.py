@@ -27,7 +27,6 @@ def first_write(fix):
     return change["object"]["kind"], change["patch"][-1].get("value") if change["patch"] else None
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "label", "selected", "write"),
     [

@@ -11,7 +11,6 @@ from tests.support.builders import node, pod
 TAINTS = ("node.kubernetes.io/unschedulable:NoSchedule", "a=b:NoSchedule", "c:NoExecute")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("taints", list(permutations(TAINTS)), ids=" ".join)
 def test_fix_removes_all_blocking_taints_in_any_order(run, tmp_path, monkeypatch, taints):
     monkeypatch.chdir(tmp_path)

@@ -7,7 +7,6 @@ from tests.support.two_zones import NODES, SPREAD, WEB, pdb
 from tests.support.whatif import replica
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("blocked", [False, True])
 def test_blocked_drain_does_not_suggest_deleting_nodes(ask, blocked):
     pods = [replica(f"w{i}", node, labels=WEB, topologySpreadConstraints=[SPREAD]) for i, node in enumerate("aabb")]

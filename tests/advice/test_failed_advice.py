@@ -228,7 +228,6 @@ def workarounds(report):
     return [fix for fix in report["fixes"] if fix["kinds"] == ["workaround"]]
 
 
-@pytest.mark.slow(keep=2)
 @rows(COMMANDS)
 def test_advice_that_fails_does_not_lead(build, command):
     case = build(command, fits=False)
@@ -256,7 +255,6 @@ def test_advice_that_passes_is_marked_as_tested(build, command):
         assert with_fix(case, fix)["verdict"] != "no"
 
 
-@pytest.mark.slow(keep=1)
 @rows(WORKAROUNDS)
 def test_workaround_is_offered_last_and_only_if_it_passes(build, command):
     case = build(command, fits=True)
@@ -281,7 +279,6 @@ def test_deleting_a_stateful_set_is_tested_but_gets_no_command(fits):
     assert bool(advised(report)[-1]["alternative"]) is fits
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("annotation", [{"helm.sh/hook": "pre-upgrade"}, {"argocd.argoproj.io/hook": "PreSync"}])
 def test_claim_never_becomes_a_hook_that_every_release_recreates(annotation):
     cluster = [A1, m.storage_class(), *app("web", "a1")]
@@ -317,7 +314,6 @@ CHECK_CASES = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", CHECK_CASES.values(), ids=CHECK_CASES)
 def test_every_proposal_has_an_effect(case, monkeypatch):
     """One without an effect does not match its advice, and would replace a useful next step."""
@@ -340,7 +336,6 @@ STILL_GATED = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", STILL_GATED.values(), ids=STILL_GATED)
 def test_no_fix_passes_while_the_pod_stays_gated(case):
     assert "passes" not in {fix["proof"] for fix in case.run().report["fixes"]}

@@ -84,7 +84,6 @@ def in_pool(name, zone, pool, year, **fields):
     return result
 
 
-@pytest.mark.slow(keep=2)
 @COMMANDS
 @pytest.mark.parametrize(("green_year", "kind"), [(2025, "new-node"), (2023, "uncordon")])
 def test_a_cordoned_pool_is_avoided_only_if_a_newer_one_replaces_it(ask, command, green_year, kind):

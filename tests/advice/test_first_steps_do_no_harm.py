@@ -37,7 +37,6 @@ def test_scale_up_is_not_blamed_for_an_unready_replica():
     assert fix_kinds(block_cases.scaled_database(False)) == set()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("key", "is_removed"), [("gpu", False), ("setup", True)])
 def test_accelerator_taint_is_not_left_over(key, is_removed):
     tainted = patched(B1, spec={"taints": [{"key": key, "effect": "NoSchedule"}]})

@@ -36,7 +36,6 @@ def test_pod_that_selects_the_control_plane_may_tolerate_it():
     assert first_toleration(case) == (CONTROL_PLANE, "trade-off")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_priority_that_repairs_a_daemon_set_is_not_undone(command):
     agent = s.observed(m.workload("DaemonSet", "agent", m.pod_spec(100)))

@@ -85,7 +85,6 @@ KINDS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("cpu", "fits"), [(200, True), (900_000, False)])
@@ -97,7 +96,6 @@ def test_object_that_is_deleted_and_applied_is_created_again(command, kind, cpu,
     assert command == "gate" or result.report["placed"] == fits
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("wave", ["0", "1"])
 def test_object_that_only_the_manifests_have_is_applied_and_then_deleted(kind, wave):
@@ -136,7 +134,6 @@ def test_misplaced_volume_is_traced_to_its_class():
     assert (cause["object"]["kind"], cause["field"], cause["recurs"]) == ("StorageClass", "volumeBindingMode", True)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("class_field", "lacks_default"), [({}, True), ({"storageClassName": ""}, False)])
 def test_missing_default_class_is_the_cause(class_field, lacks_default):
     spec = {key: value for key, value in m.CLAIM_SPEC.items() if key != "storageClassName"} | class_field
@@ -148,7 +145,6 @@ def test_missing_default_class_is_the_cause(class_field, lacks_default):
     assert run_with_fix(f"simulate {STRICT}", [default, s.pod("other")], release).passed == lacks_default
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "too_large"), [(600_000, "cpu"), (600, "")])
 def test_quota_is_not_raised_for_a_pod_that_fits_no_node(cpu, too_large):
     refusal = f"exceeded quota: team, requested: requests.cpu={cpu}m, used: requests.cpu=0, limited: requests.cpu=400m"

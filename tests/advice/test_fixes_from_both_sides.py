@@ -155,7 +155,6 @@ def assert_first_fix_edits(case, kind):
     assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_first_fix_edits_the_side_at_fault(name):
     cluster, workload, kind = CASES[name]
@@ -326,7 +325,6 @@ def patched_fields(fix):
     return [op["path"].rpartition("/")[2] for change in fix["changes"] for op in change["patch"]]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cohort", "limit", "spare", "field"),
     [

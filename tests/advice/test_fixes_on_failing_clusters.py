@@ -17,7 +17,6 @@ def rolling(max_unavailable):
     }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("max_unavailable", [0, 1])
 def test_pod_that_no_event_requeues_is_retried(ask, max_unavailable):
     old = m.deployment("web", 2, m.pod_spec(100, **m.one_per_node("web")))

@@ -21,7 +21,6 @@ def node(name, architecture="amd64", taint=None):
     return patched(labeled(m.node(name), labels), spec={"taints": [taint | {"effect": "NoSchedule"}] if taint else []})
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("other_node", "harm"),
     [
@@ -49,7 +48,6 @@ def local_storage(*volumes):
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("volumes", "kind"), [(["disk"], "toleration"), ([], "new-volume")])
 def test_empty_volume_is_neither_safe_nor_ahead_of_the_pods_own(volumes, kind):
     cluster = [m.node("a1"), m.node("c1", tainted=True), *local_storage(*volumes)]
@@ -110,7 +108,6 @@ def outline(report):
     return [(*fix["kinds"], *fix["harms"]) for fix in report["fixes"]]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize(("label", "fixes"), [("index", []), ("backup", [("new-volume", "data")])])
 def test_no_empty_volume_stands_in_for_a_selected_one(command, label, fixes):
@@ -156,7 +153,6 @@ def test_taking_replicas_from_another_workload_comes_after_a_node():
     assert ("scale-down", "replicas") in fixes
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("key", "fixes"), [("maintenance", []), ("team", [("toleration",)])])
 def test_no_pod_is_sent_to_nodes_under_maintenance(key, fixes):
     case = Case("gate", [node("a1", taint={"key": key})], [m.deployment("web", 1, m.pod_spec(100))])
@@ -164,7 +160,6 @@ def test_no_pod_is_sent_to_nodes_under_maintenance(key, fixes):
     assert outline(case.run().report) == fixes
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize(("reserved_for", "is_offered"), [("data", False), ("logs", True)])
 def test_no_fix_parts_a_pvc_from_the_volume_that_is_reserved_for_it(command, reserved_for, is_offered):
@@ -191,7 +186,6 @@ def bound_in_zone(zone):
     return Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("zone", "fixes"), [("eu-west-1b", [("new-node",)]), ("eu-west-2a", []), ("ap-south-1b", [])])
 def test_pool_gets_no_node_in_another_region(zone, fixes):
     assert outline(bound_in_zone(zone)) == fixes
@@ -213,7 +207,6 @@ def test_released_volume_of_an_earlier_pvc_holds_back_no_other_fix():
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("volumes", [[], ["disk"]])
 def test_shared_claim_is_not_tied_to_one_node(volumes):
     storage_class, claim, *others = local_storage(*volumes)
@@ -222,7 +215,6 @@ def test_shared_claim_is_not_tied_to_one_node(volumes):
     assert Case("gate", cluster, [m.deployment("web", 2, s.with_pvc("data"))]).run().report["fixes"] == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("users", [[], ["c1"]])
 def test_unused_pvc_with_the_name_of_the_volume_comes_before_an_empty_one(users):
     def mounting(name):

@@ -47,7 +47,6 @@ def test_lower_request_is_the_largest_with_which_all_replicas_fit(command, repli
     assert written_values(fixes["request"]) == [request_]
 
 
-@pytest.mark.slow(keep=2)
 @commands
 def test_request_is_not_cut_to_less_than_a_third(command):
     fixes = passing_fixes(Case(command, nodes_with_free_cpu(3500, 3000, 1000), [web(4, 5000)]))
@@ -65,7 +64,6 @@ def test_two_requests_are_lowered_together(command):
     assert written_values(fixes["request+request"])[0] == "2"
 
 
-@pytest.mark.slow(keep=1)
 @commands
 def test_request_that_defaults_to_a_limit_is_set(command):
     release = [web(2, containers=[container(resources={"limits": {"cpu": "16"}})])]
@@ -89,7 +87,6 @@ def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, ag
     assert change["entry"]["add-node"]["count"] == (3 if node_cpu == "8" and cpu == 5000 else 2)
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(
     "workload", [web(1, 300_000), web(1, 20_000, nodeSelector={"node.kubernetes.io/instance-type": "small"})]
@@ -101,7 +98,6 @@ def test_no_larger_node_is_made_up_if_none_could_exist(command, workload):
     assert "new-node" not in passing_fixes(Case(command, [node], [workload]))
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[None], [9102]]), (90_000_000, [])])
 def test_host_port_is_given_up_only_if_that_is_enough(command, cpu, values):
@@ -182,7 +178,6 @@ def test_larger_node_is_in_the_zone_of_a_bound_volume(command):
     assert fixes["new-node"]["changes"][0]["entry"]["add-node"]["like"] == "b1"
 
 
-@pytest.mark.slow(keep=1)
 @commands
 def test_larger_nodes_go_to_all_zones_of_a_spread(command):
     release = [web(2, 20_000, **m.zone_spread("web"))]

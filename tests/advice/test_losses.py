@@ -173,7 +173,6 @@ def test_old_snapshot_cannot_rule_out_a_loss(release, expected):
     assert deleted_claims(report) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "metadata", "is_printed"),
     [("drain a1", {}, True), ("drain a1", TERMINATING, False), ("explain node/a1", {}, False)],

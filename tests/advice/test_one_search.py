@@ -41,7 +41,6 @@ def changed_names(fixes):
     return {change["object"]["name"] for fix in fixes for change in fix["changes"]}
 
 
-@pytest.mark.slow(keep=2)
 @gallery
 def test_no_fix_passes_unless_the_question_does(name, monkeypatch):
     monkeypatch.setattr(Judge, "outcome", lambda *_: STILL_FAILS)
@@ -49,7 +48,6 @@ def test_no_fix_passes_unless_the_question_does(name, monkeypatch):
     assert [fix["text"] for fix in searched_fixes(causes.CASES[name]) if fix["proof"] == "passes"] == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "preempt --dry-run", "simulate", "gate", "check", "drain a1"])
 def test_step_of_a_source_reaches_every_command_and_no_other_does(command, monkeypatch):
     step = ChangeStep(FixKind.SETTING, "Open the spare node", changes=(Cordon("spare", cordoned=False),))
@@ -60,7 +58,6 @@ def test_step_of_a_source_reaches_every_command_and_no_other_does(command, monke
     assert {fix["text"] for fix in searched_fixes(Case(command, cluster, release))} == {step.text}
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize("role", ROLES)
 def test_no_fix_opens_or_copies_the_control_plane(command, role):
@@ -69,7 +66,6 @@ def test_no_fix_opens_or_copies_the_control_plane(command, role):
     assert "control" not in changed_names(searched_fixes(Case(command, cluster, [web()])))
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize("reason", ["runs there", "selects it", "no other node"])
 def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason):
@@ -140,7 +136,6 @@ def test_quota_that_refuses_a_surge_pod_is_raised_before_the_strategy_changes(co
     assert [fix["kinds"] for fix in fixes] == [["quota"], ["rollout"]]
 
 
-@pytest.mark.slow(keep=2)
 @gallery
 def test_no_command_has_a_search_of_its_own(name, monkeypatch):
     monkeypatch.setattr(loop._Search, "run", lambda _: [])
@@ -173,7 +168,6 @@ def test_setting_that_many_workloads_share_is_changed_before_a_node_is_added():
     assert (first["proof"], changed_names([first])) == ("passes", {"api", "cart", "mail", "web"})
 
 
-@pytest.mark.slow(keep=1)
 @commands
 def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
     cluster = [s.node("small", cpu=1000), s.node("a1")]
@@ -185,7 +179,6 @@ def test_bare_pod_is_released_from_a_node_that_rejects_it(command):
     assert (first["proof"], first["changes"][0]["patch"]) == ("passes", [{"op": "remove", "path": "/spec/nodeName"}])
 
 
-@pytest.mark.slow(keep=2)
 @gallery
 @pytest.mark.parametrize("as_check", [False, True])
 def test_first_fix_needs_each_of_its_steps(name, as_check, monkeypatch):

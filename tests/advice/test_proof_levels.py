@@ -47,7 +47,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("proof", CASES)
 def test_first_fix_has_the_level_only_in_its_case(proof):
     with_level, without_level = (case.run().report["fixes"][0]["proof"] for case in CASES[proof])
@@ -68,7 +67,6 @@ def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
     assert {fix["proof"] for fix in report["fixes"]} == {"some-orders"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "proof"), [(1000, "passes"), (1001, "some-orders")])
 def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
     """If `old` fails and all three small pods move first, they may leave too little of a1 for the pinned one."""
@@ -101,7 +99,6 @@ def test_only_a_complete_fix_without_any_reservation_passes():
     }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain"])
 @pytest.mark.parametrize(
     ("cpu", "priority", "is_culprit"),
@@ -140,7 +137,6 @@ def test_only_advice_sets_a_proof():
     assert setters == {"stored.py"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("proof", CASES)
 @pytest.mark.parametrize("emptied", [("remedies", "suggestions"), ("fixes",)], ids=["fixes", "older keys"])
 def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):
@@ -182,7 +178,6 @@ def test_other_pending_pods_compete_for_new_nodes(priority, count):
     assert (fix["proof"], fix["changes"][0]["entry"]["add-node"]["count"]) == ("passes", count)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain"])
 @pytest.mark.parametrize(
     ("pool_label", "new_labels", "proof"),

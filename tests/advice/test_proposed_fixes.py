@@ -85,7 +85,6 @@ WRONG_MANIFESTS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("manifest", "expected"), WRONG_MANIFESTS.values(), ids=WRONG_MANIFESTS)
 def test_wrong_manifest_gets_the_edits_that_pass(command, manifest, expected):
@@ -165,7 +164,6 @@ def test_missing_namespace_is_created_with_the_nodes_that_its_pods_need(command,
     assert fix["changes"][0]["commands"] == ["kubectl create namespace shop"]
 
 
-@pytest.mark.slow(keep=2)
 @commands
 @pytest.mark.parametrize(("other_os", "kinds"), [("windows", [["edit", "toleration"]]), ("linux", [])])
 def test_operating_system_is_selected_only_if_the_pods_then_fit(command, other_os, kinds):
@@ -297,7 +295,6 @@ NARROW_POOLS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @commands
 @pytest.mark.parametrize(("requirement", "workload", "expected"), NARROW_POOLS.values(), ids=NARROW_POOLS)
 def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(command, requirement, workload, expected):
@@ -306,7 +303,6 @@ def test_node_pool_is_widened_only_if_that_helps_and_spares_its_other_pods(comma
     assert [edits(fix) for fix in fixes if fix["changes"][0]["object"]["kind"] == "NodePool"] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "is_editable"), [("general-purpose", False), ("general", True)])
 def test_built_in_node_pool_is_never_patched(name, is_editable):
     node_class = {"group": "eks.amazonaws.com", "kind": "NodeClass", "name": "default"}
@@ -324,7 +320,6 @@ def open_doubts(report):
     return [finding["code"] for finding in report["findings"] if finding["weight"] == "unknown"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "code",
     [
@@ -349,7 +344,6 @@ def test_fix_for_a_doubt_removes_it(code):
     assert set(open_doubts(after)) <= set(open_doubts(report)) - {code}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 @pytest.mark.parametrize(("amount", "expected"), [("512m", [[("memory", "512Mi")]]), ("51200m", []), ("512Mi", [])])
 def test_unit_is_corrected_only_if_the_pod_then_fits(command, amount, expected):

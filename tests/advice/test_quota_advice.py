@@ -57,7 +57,6 @@ def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):
     assert "raise" not in text.lower()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize("wrong_cpu", [600_000, 9000])
 def test_quota_is_not_raised_for_a_request_that_the_fix_takes_back(in_tmp_path, command, wrong_cpu):

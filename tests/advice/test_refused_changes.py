@@ -8,7 +8,6 @@ from tests.support.check_clusters import NODES, app
 from tests.support.node_pools import POOL
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "drain a1"])
 def test_advice_stays_as_it_is(command, in_tmp_path):
     patch = f"""{m.NAMESPACE}/pdb/web='{{"spec":{{"maxUnavailable":1}}}}'"""

@@ -23,7 +23,6 @@ def check(*constraints, other_node_cpu=4000):
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("constraint", "fields", "weakness"),
     [

@@ -31,7 +31,6 @@ def deployment(image):
     }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("limit", "label"), [(500, "(verified)"), (0, "(verified as a follow-up rollout)")])
 @pytest.mark.parametrize(("cpu", "helps"), [("8", True), ("500m", False)])
 def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeypatch, limit, label, cpu, helps):

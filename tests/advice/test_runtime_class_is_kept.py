@@ -18,7 +18,6 @@ def fix_texts(command, class_name="kata", **class_fields):
     return [fix["text"] for part in (report, *report.get("items", ())) for fix in part.get("fixes", ())]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize("overhead", ["250m", "3900m"])
 def test_runtime_class_is_not_dropped_first_to_save_overhead(command, overhead):

@@ -49,7 +49,6 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     return [workload, *pods]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "taint",
     [
@@ -127,7 +126,6 @@ def test_similar_but_distinct_label_value_is_not_treated_as_a_typo(name, other):
     assert closest_name(name, [other]) is None
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "key",
     [
@@ -183,7 +181,6 @@ def test_stuck_rollout_suggests_zero_max_surge_or_a_new_node(fixes, command):
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("minimum", "offered"), [(1, True), (2, False)])
 def test_no_fix_violates_a_pdb(fixes, minimum, offered):
     cluster = [
@@ -259,7 +256,6 @@ def test_autoscaled_deployment_is_scaled_through_its_hpa(fixes):
     assert texts(fixes("drain a", cluster)) == ["Raise minReplicas of HorizontalPodAutoscaler shop/web to 2"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("nodes", "rule", "maximum", "expected"),
     [
@@ -453,7 +449,6 @@ def owned_by_operator(obj):
     return obj | {"metadata": obj["metadata"] | {"ownerReferences": [owner]}}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("pdbs", "step"),
     [

@@ -213,7 +213,6 @@ def test_bad_entry_is_an_error_with_file_line_and_field(ask, entry, field):
     assert ("line 2" in error or ":2" in error, field in error, "internal" in error) == (True, True, False)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 0), ("--scale shop/deploy/x=1", 2)]
 )
@@ -291,7 +290,6 @@ def test_file_can_copy_a_node_that_a_flag_of_explain_removes(ask):
     assert with_changes(ask, command, entries, c=NODES[:1], r=m.pod("web", m.pod_spec(100)))[0] == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "code"), [(8, 0), ("5", 1), ("x", 2), (-1, 2)])
 def test_added_node_can_have_other_allocatable_amounts(in_tmp_path, cpu, code):
     changes = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}

@@ -37,7 +37,6 @@ def _texts(objects, candidate):
     return [fix.text for fix in _suggested(objects, candidate, limits=FULL_LIMITS)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "candidate", "expected"),
     [

@@ -39,7 +39,6 @@ def rollout_with_one_disk(command, replicas=1, annotations=None):
     return Case(command, cluster, [web(replicas, 3000, volumes=volumes, image="example.com/app:2")])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate"])
 def test_recreate_is_tested_and_names_its_outage_first(command):
     fixes, screen = fixes_and_screen(rollout_with_one_disk(command))
@@ -128,7 +127,6 @@ def test_second_replica_is_not_advised_for_a_singleton(strategy, helps):
     assert ("2 replicas" in screen or "second replica" in screen) is helps
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "expectation",
     [
@@ -146,7 +144,6 @@ def test_placement_is_changed_only_if_the_expected_nodes_take_the_pods(expectati
     assert "Make sure that" not in screen
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("agent_cpu", "kinds"), [(100, [["node-agent"]]), (9000, [])])
 def test_repair_of_a_node_agent_is_a_fix_only_if_the_agent_then_runs(command, agent_cpu, kinds):
@@ -227,7 +224,6 @@ def test_since_names_the_image_that_cannot_be_pulled():
     assert "example.com/app:1" in [setting["before"] for setting in cause["settings"]]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize(
     ("workload", "kind"), [(web(cpu=6000), "request"), (web(nodeSelector={m.ZONE: "elsewhere"}), "selector-drop")]
@@ -278,7 +274,6 @@ def test_only_node_is_drained_past_its_pdbs():
     assert report["passesWith"]["leavesPodsPending"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "values"), [(100, [[False]]), (900_000, [])])
 def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, values):
     release = [annotated(job(cpu=cpu, suspend=True), {"argocd.argoproj.io/sync-wave": "-1"}), web()]
@@ -288,7 +283,6 @@ def test_suspended_job_of_a_sync_wave_is_resumed_only_if_it_then_runs(cpu, value
     assert [written_values(fix) for fix in fixes if fix["kinds"] == ["edit"]] == values
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("manifest", "step"),
     [

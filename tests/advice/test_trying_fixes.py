@@ -22,7 +22,6 @@ def refused(obj, message):
     return [obj, s.event(obj, "FailedCreate", message)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "resource", "count"),
     [
@@ -84,7 +83,6 @@ def waiting_stateful_set(reported_replicas=1, **pod_fields):
     return [db, s.pod("db-0", db, **({"on": ""} | pod_fields))]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("changes", ["", "--delete pod/db-0"])
 @pytest.mark.parametrize(("cpu", "placed"), [(5000, 1), (10000, 2), (15000, 3)])
 def test_replicas_that_waited_for_a_fixed_one_are_tried(changes, cpu, placed):
@@ -133,7 +131,6 @@ def running_gateway(port=1883):
     return [deployment, replica_set, s.pod("gw-abc-1", replica_set)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("port", "risk"), [(1883, "trade-off"), (0, "safe")])
 def test_new_node_is_a_trade_off_if_a_host_port_moves(port, risk):
     remedies = run_with_fix("simulate -o json", running_gateway(port), [gateway(3100, port)]).report["remedies"]

@@ -36,7 +36,6 @@ def deletion_policy(resource, expression):
     return objects
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "release", "allowing"),
     [
@@ -52,7 +51,6 @@ def test_old_pods_must_be_deletable(command, release, allowing):
     assert verdict(command, [*LIVE, URGENT, *deletion_policy("pods", allowing)], release) == "yes"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "release"),
     [("simulate", [web(5)]), ("simulate --scale shop/deploy/web=5", []), ("capacity shop/deploy/web --target 2", [])],

@@ -68,7 +68,6 @@ def _in_empty_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     "command",
@@ -85,7 +84,6 @@ def test_refusal_is_a_no_unless_it_is_accepted(command, rule):
     assert Case(strict, [*cluster, *healthy]).report()["verdict"] == "yes"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rule", RULES)
 def test_refused_pods_leave_the_nodes_to_others(rule):
     fields, refusing, _ = RULES[rule]
@@ -197,7 +195,6 @@ def test_cron_job_that_a_list_has_reduced_is_not_taken_to_lack_its_security_cont
     assert [blockers(case.report()) for case in cases] == [set(), {"pod-security"}]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("node_count", [3, 32])
 @pytest.mark.parametrize(
     ("expression", "verdict"), [("false", "no"), ("request.userInfo.extra.size() > 1", "unknown"), ("true", "yes")]

@@ -14,7 +14,6 @@ PRUNED = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("pruned", PRUNED, ids=lambda obj: obj["kind"])
 @pytest.mark.parametrize("fate", ["pruned", "kept", "still applied"])
 def test_policy_sees_the_deletion_of_a_pruned_object(tmp_path, monkeypatch, pruned, fate):

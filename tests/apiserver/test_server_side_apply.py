@@ -81,7 +81,6 @@ def test_live_object_shows_the_kind_of_apply(metadata, repeated, unknown):
     assert gate([web(metadata)], [web(env=[VARIABLE])]) == PASSES
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "spec", "expected"),
     [
@@ -123,7 +122,6 @@ def test_flaw_of_the_base_revision_raises_no_doubt():
     assert gate([web(HELM)], [web(**REPEATED)], [web()]) == MAY_FAIL
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manager", "operation", "expected"),
     [
@@ -147,7 +145,6 @@ def test_base_revision_does_not_excuse_a_conflict():
     assert gate([live], [web(), web(name="new")], [web()]) == {"apply-conflict"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("has_base", [True, False])
 @pytest.mark.parametrize(("old_mode", "expected"), [("a", True), ("b", False)])
 def test_client_side_apply_fails_on_a_change_between_repeated_variables(old_mode, expected, has_base):
@@ -167,7 +164,6 @@ def test_stored_ownership_has_neither_names_nor_values():
     assert re.fullmatch(r'{"manager":"helm","serverSide":true,"others":{"kubectl-set":{"\w{8}":"\w{4}"}}}', stored)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "expected"),
     [
@@ -188,7 +184,6 @@ def container_patch(**fields):
     return {"containers": [{"name": "main", **fields}]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("patch", "expected"),
     [
@@ -228,7 +223,6 @@ def job(metadata, **container):
     return manifest
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tool", [FLUX, FLUX_CHART])
 @pytest.mark.parametrize(("field", "value", "has_base"), [("env", [VARIABLE], True), ("image", "app:9", False)])
 def test_immutable_job_names_the_field_and_the_way_of_its_tool(tool, field, value, has_base):

@@ -70,7 +70,6 @@ def test_client_side_apply_removes_only_the_source_that_it_last_applied(old, new
     assert gate(web(old), new) == PASSES
 
 
-@pytest.mark.slow(keep=3)
 @SWAPS
 @pytest.mark.parametrize(
     ("tool", "operation", "owner", "expected"),
@@ -109,7 +108,6 @@ def test_argo_cd_merges_unless_it_replaces(option, expected):
     assert findings(live, "gate", "-f", write_list("head.json", [head])) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "new"), [(NODE_NAME, {"value": ""}), (NODE_NAME, VALUE | {"valueFrom": None}), (VALUE, VALUE)]
 )

@@ -55,7 +55,6 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -130,7 +129,6 @@ def test_pod_larger_than_known_instance_types_gives_unknown_verdict(ask):
     assert "scale-up-unknown" in counting_caveats(report)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("expectations", "web_cpu", "is_doubted"),
     [
@@ -167,7 +165,6 @@ def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluste
     assert (code, report["placed"]) == (1, 219)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -175,7 +172,6 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -198,7 +194,6 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -246,7 +241,6 @@ def test_capacity_of_an_unlimited_pool_is_a_lower_bound(ask, monkeypatch):
     assert report["sets"] == report["limit"] == 24
 
 
-@pytest.mark.slow(keep=1)
 def test_reaching_the_simulated_node_cap_gives_an_unknown_verdict(ask, cluster, monkeypatch):
     monkeypatch.setattr(node_autoscalers, "MAX_NEW_NODES", 2)
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=9), web=web(20))
@@ -275,7 +269,6 @@ def test_karpenter_nodes_without_a_node_pool_are_a_caveat(ask, command):
     assert "scale-up-unknown" in [caveat["code"] for caveat in report["cluster"]["caveats"]]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("minute", "is_overdue"), [("01", False), ("40", True)])
 def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, cluster, minute, is_overdue):
     pod = m.pod("old", m.pod_spec(1000))
@@ -303,7 +296,6 @@ def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     assert (code, summary(report)[1]) == (1, 1)
 
 
-@pytest.mark.slow(keep=1)
 def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
     axes = [{"loseNodes": "na"}, {"loseDomains": m.ZONE}]
     sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)

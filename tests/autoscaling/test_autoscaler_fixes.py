@@ -26,7 +26,6 @@ def no_capacity(message):
     return s.event(CLAIM, "InsufficientCapacityError", message)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "record", "new", "is_unknown"),
     [
@@ -116,7 +115,6 @@ def cluster_autoscaler(max_size):
     return m.deployment("cluster-autoscaler", 1, spec)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_size", "code"), [(1, 1), (3, 0)])
 def test_higher_maximum_ends_the_recorded_refusal(ask, max_size, code):
     text = (FIXTURES / "cluster-autoscaler.yaml").read_text().replace("maxSize: 4", "maxSize: 1")
@@ -203,7 +201,6 @@ def test_undeclared_storage_is_not_blamed_on_the_instance_type(ask, declared, co
     assert (exit_code, "node-template/resources/ephemeral-storage" in str(report)) == (code, needs_tag)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("is_preferred", "is_required"), [(True, False), (True, True), (False, True), (False, False)])
 def test_preference_is_named_if_it_alone_makes_karpenter_ignore_a_pod(ask, is_preferred, is_required):
     term = {"matchExpressions": [{"key": "karpenter.sh/nodepool", "operator": "DoesNotExist"}]}

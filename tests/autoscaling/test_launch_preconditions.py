@@ -52,7 +52,6 @@ def with_volumes(ask, replicas, **ebs):
     )[1]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("replicas", "has_caveat"), [(3, False), (12, True)])
 def test_pods_at_an_attachment_limit_use_a_node_whose_limit_is_unknown(ask, replicas, has_caveat):
     report = with_volumes(ask, replicas)
@@ -66,7 +65,6 @@ def test_ec2_ebs_attachment_limit_determines_the_node_count(ask, kind, nodes):
     assert (counts(report), len(new_nodes(report))) == ((8, 0), nodes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("resource", "code"),
     [
@@ -80,7 +78,6 @@ def test_aws_resource_missing_from_ec2_file_is_unknown_not_incompatible(ask, res
     assert reason(report).startswith(code)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("family", "tolerations", "has_caveat"),
     [("AL2023", [], True), ("AL2023", [{"operator": "Exists"}], False), ("Bottlerocket", [], False)],
@@ -99,7 +96,6 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
     assert ask(WITH_TYPES, c=objects, r=needing(GPU), t=EC2_TYPES)[0] == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
 @pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
 def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
@@ -113,7 +109,6 @@ def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, o
     assert (actual, "scaler has no running pod" in str(report)) == (code, bool(code))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", ["explain", "preempt"])
 @pytest.mark.parametrize("is_pending", [True, False])
 def test_single_pod_gets_no_node_from_a_pending_autoscaler(ask, verb, is_pending):
@@ -137,7 +132,6 @@ def test_reapplying_a_not_ready_node_pool_is_a_caveat(ask):
     assert "not Ready" in warnings(report)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
 def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, has_caveat):
     _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
@@ -157,7 +151,6 @@ def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
         ask(WITH_TYPES.replace("c.json", "s.json.gz"), r=[web()], t=EC2_TYPES)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("node_pool", "surge"),
     [
@@ -211,7 +204,6 @@ DRIFT = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("objects", "step", "has_caveat"), DRIFT.values(), ids=DRIFT)
 def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, has_caveat):
     code, report = ask(UPGRADE, c=objects)
@@ -227,7 +219,6 @@ def test_upgrade_with_disable_eviction_bypasses_do_not_disrupt(ask):
         assert "default/db-abc-0" in cli.run(*UPGRADE.split(), "-o", output).stdout
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("source", ["c.json", "s.json.gz"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
 @pytest.mark.parametrize("group", ["karpenter.sh", "hypershift.openshift.io"])

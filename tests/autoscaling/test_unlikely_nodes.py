@@ -50,7 +50,6 @@ def test_step_that_leaves_another_failure_is_not_repeated():
     assert [change["object"]["kind"] for change in report["fixes"][0]["changes"]].count("NodeClaim") == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("zone", "fails"), [("eu-west-1a", False), ("eu-west-1b", True)])
 def test_cluster_autoscaler_grows_no_group_in_a_dead_zone(zone, fails):
     release = [m.pod("new", m.pod_spec(3000, nodeSelector={m.ZONE: zone}))]
@@ -157,7 +156,6 @@ def test_node_pool_that_still_allows_a_dead_zone_is_a_doubt():
     assert "autoscaler-not-modeled" in doubts(Case("explain --autoscale", cluster).report())
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("status", "exit_code"), [("Backoff", 2), ("NoActivity", 0)])
 def test_plan_adds_no_node_to_a_group_in_backoff(status, exit_code):
     write_list("cluster.json", group_in_backoff(status))

@@ -77,7 +77,6 @@ def fact_codes(report):
     return {fact["code"] for fact in report.get("pending", [report])[0]["cause"]["facts"]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("autoscaler", [karpenter, cluster_autoscaler])
 @pytest.mark.parametrize(
@@ -126,7 +125,6 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", HEALTHY)
 def test_scale_up_in_progress_passes(ask, name):
     assert ask(f"simulate {STRICT}", c=HEALTHY[name])[1]["verdict"] == "yes"
@@ -159,7 +157,6 @@ def test_autoscaler_that_does_not_work_adds_no_node(ask, objects):
     assert k.reason(report).startswith("unavailable")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "status", [initializing(1), ca.status(time=status_time(0)), running_status(age=180)], ids=["new", "empty", "stale"]
 )

@@ -67,25 +67,21 @@ def assert_claims_no_link(name, command):
     assert not any(entry["waitsFor"] or entry["root"] for entry in entries)
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("name", c.CHAINS)
 def test_link_leads_to_the_root(name):
     assert_follows(name, BY_NAME)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("name", "command"), cases(c.CHAINS))
 def test_other_commands_find_the_same_root(name, command):
     assert_follows(name, command)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", c.TWINS)
 def test_healthy_workload_is_no_link(name):
     assert_claims_no_link(name, BY_NAME)
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(("name", "command"), cases(c.TWINS))
 def test_other_commands_claim_no_link_either(name, command):
     assert_claims_no_link(name, command)
@@ -295,7 +291,6 @@ def assert_blames_root(entry, path):
     assert settings_of(entry)[:2] == [("root", PRIORITY), ("root", path)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate", "check"])
 @pytest.mark.parametrize("conflict", CONFLICTS)
 def test_recorded_preemption_names_the_preemptor(conflict, command):
@@ -326,7 +321,6 @@ def test_drain_names_the_evicted_pod_that_preempts():
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cpu", "replicas", "has_event"), [(2000, 1, False), (c.TOO_LARGE, 1, True), (2000, 3, True)], ids=str

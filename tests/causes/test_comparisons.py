@@ -303,7 +303,6 @@ def test_pod_is_compared_with_the_pool_that_it_selects(in_tmp_path, template, fi
     assert first_fields(cli.run("gate", "-f", "r.json", "-c", "c.json", *flags).report)[1] == ("burst", expected)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("request_cpu", "is_too_small"), [(1800, True), (1300, False)])
 def test_pod_that_no_new_node_holds_gets_a_lower_request(in_tmp_path, request_cpu, is_too_small):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(500))
@@ -321,7 +320,6 @@ def test_pod_that_no_new_node_holds_gets_a_lower_request(in_tmp_path, request_cp
     assert first_fix == [("passes", "trade-off", CPU)] * is_too_small
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("pool", ["sandboxed", "general"])
 def test_pending_pod_of_a_typed_workload_keeps_what_admission_added(report_for, pool):
     cluster = [runtime_class(scheduling={"nodeSelector": {"pool": pool}}), web(runtimeClassName="sandbox")]

@@ -56,7 +56,6 @@ def test_label_key_is_set_apart_from_its_field():
     assert field_label(("scheduling", "nodeSelector", "example.com/disk")) == "nodeSelector example.com/disk"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("instance_types", "resource", "may_have_device"),
     [

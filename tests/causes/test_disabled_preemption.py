@@ -13,7 +13,6 @@ NEVER = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "gate -f"])
 @pytest.mark.parametrize(
     ("priority", "cpu", "is_named"),

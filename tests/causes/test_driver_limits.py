@@ -14,7 +14,6 @@ def simulate(cluster, spec):
     return run("simulate", cluster, m.deployment("web", 1, spec), flags=("-o", "json")).report
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "commands"), [(6000, ["kubectl get csinode large -o yaml"]), (9000, [])])
 def test_attach_limit_is_the_cause_if_its_node_is_large_enough(cpu, commands):
     driver = {"name": m.storage_class()["provisioner"], "nodeID": "large", "allocatable": {"count": 0}}

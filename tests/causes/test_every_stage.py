@@ -116,7 +116,6 @@ def test_every_command_names_the_same_settings(cause):
     assert settings == dict.fromkeys(entries, settings[fault.questions[0]] | fault.settings)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("question", "code", "during"),
     [

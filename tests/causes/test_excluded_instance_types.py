@@ -53,7 +53,6 @@ def diagnosis(report):
     return report["cause"]["code"], reason["code"], reason.get("requirement", "").removeprefix(AWS)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("terms", "key", "needs_types"),
     [
@@ -97,7 +96,6 @@ def test_event_settles_it_until_the_pool_changes(ask, is_recorded, is_changed, c
     assert report["cluster"]["scaleUp"]["noNode"][0]["reasons"][0]["code"] == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "gate --autoscale"])
 @pytest.mark.parametrize("has_all_types", [False, True])
 def test_pod_larger_than_all_nodes_may_get_a_larger_type(ask, command, has_all_types):

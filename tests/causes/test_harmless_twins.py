@@ -341,7 +341,6 @@ def test_every_detector_has_a_twin():
     assert with_twins == TABLE_BY_FUNCTION.keys() - WITHOUT_CLAIM
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_detector_claims_the_headline_only_for_its_fault(name, monkeypatch):
     fault, *twins = CASES[name]

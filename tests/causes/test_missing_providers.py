@@ -24,7 +24,6 @@ def first_cause(report):
     return report["blocked"][0]["cause"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("message", "is_awaited"), [(p.NO_NETWORK, True), ("", True), ("PLEG is not healthy", False)])
 def test_unready_nodes_wait_for_their_network_plugin(message, is_awaited):
     cluster = [p.unready_node("a1", message), p.unready_node("a2", message), p.network_plugin()]
@@ -50,7 +49,6 @@ def test_snapshot_keeps_why_a_kubelet_is_not_ready(tmp_path):
     assert p.NO_NETWORK in (tmp_path / "snapshot.json").read_text()
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(
@@ -73,7 +71,6 @@ def test_refused_pvc_needs_an_existing_pv(command, mode, provisioner, objects, v
     assert report["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("mode", "repair", "is_doubted"),
     [
@@ -91,7 +88,6 @@ def test_provisioning_failure_is_moot_once_a_pv_matches(mode, repair, is_doubted
     assert any(finding["code"] == "recorded-start-failure" for finding in report["findings"]) == is_doubted
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("fields", "quote"),
     [
@@ -151,7 +147,6 @@ def test_cause_names_the_pv_that_lacks_only_the_class(size, is_named):
     assert any("disk-1" in sentence for sentence in cause["evidence"]) == is_named
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("age", "is_advised"), [(2, False), (45, True)])
 def test_no_fix_waits_for_an_autoscaler_whose_launches_fail(command, age, is_advised):

@@ -22,7 +22,6 @@ def crashing(name):
     return pod
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("agents", "name", "field"),
     [
@@ -73,7 +72,6 @@ def test_startup_taint_is_traced_to_its_agent(command):
     assert result(command, cluster, m.pod("web", m.pod_spec(100)))["cause"]["object"]["name"] == "cilium"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("size", "kind"), [(None, "CSIDriver"), ("0", "CSIDriver"), ("1Mi", "PersistentVolumeClaim")])
 def test_storage_capacity(command, size, kind):
     driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"storageCapacity": True})

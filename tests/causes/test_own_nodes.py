@@ -31,7 +31,7 @@ def web(replicas=1, cpu=3000, **fields):
     return m.deployment("web", replicas, m.pod_spec(cpu, **fields))
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(20))
 def test_objects_and_rejections_give_the_same_own_nodes(seed):
     generator = random.Random(seed)

@@ -36,7 +36,6 @@ def settings(report):
     return {(setting["object"]["kind"], setting["path"]) for setting in report["blocked"][0]["cause"]["settings"][:2]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain -f r.json"])
 @pytest.mark.parametrize(
     ("policy", "rule"),

@@ -54,7 +54,6 @@ def test_contradiction_names_both_sides(command):
     assert "pvc-1" in text
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("cpu", "partition", "is_old"), [(100, 0, True), (9000, 0, False), (100, 1, False)])
 def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partition, is_old):
@@ -81,7 +80,6 @@ def test_daemon_set_pod_on_a_full_node_gets_a_priority(command):
     assert [change["kind"] for change in part["suggestions"][0]["changes"]] == ["priority"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("first_owner", "code"), [("train", "WholeJob"), ("other", "InsufficientResource")])
 def test_job_that_holds_what_it_lacks_is_counted_as_a_whole(command, first_owner, code):
@@ -167,7 +165,6 @@ FULL_NODE = [labeled_node("old", role="api"), owned("hog-1", m.pod_spec(3900, no
 API = m.pod("api", m.pod_spec(1000, nodeSelector={"role": "api"}))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("labels", "is_busy", "code"),
@@ -209,7 +206,6 @@ def test_affinity_cause_names_the_other_side(kind, namespace, culprit):
     assert culprit in result("explain", [m.node("a1"), running], new)["cause"]["text"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "is_missing"), [("shop-high", True), ("shop-critical", False)])
 def test_priority_class_that_the_cluster_lacks_is_a_no(command, name, is_missing):
@@ -229,7 +225,6 @@ def test_pod_that_selects_a_tainted_architecture_gets_the_toleration():
     assert (fix["changes"][0]["kind"], fix["risk"]) == ("toleration", "trade-off")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("agent_selector", [{m.ZONE: "a"}, {}])
 def test_startup_taint_on_some_selected_nodes_is_counted_and_traced(command, agent_selector):

@@ -80,7 +80,6 @@ def test_terminal_shows_the_old_value_without_fixes(command):
     assert re.search(r"In old\.json, .*disk.* was ssd", " ".join(text.split()))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_terminal_says_that_the_earlier_state_fails_too(command):
     write_files(old=UNLABELED, cluster=UNLABELED, r=RELEASE)
@@ -88,7 +87,6 @@ def test_terminal_says_that_the_earlier_state_fails_too(command):
     assert "in old.json too" in " ".join(text.split())
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("old_node", "words"), [(B1, "disk of Node b1 was ssd"), (node("b1"), "in old.json too")])
 def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
     stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
@@ -140,7 +138,6 @@ def test_shrunken_pool_is_a_difference():
     assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("now", "path"),
     [
@@ -200,7 +197,6 @@ def test_field_that_an_older_release_did_not_store_is_no_difference(release, cou
     assert len(cluster.comparison.differences(cluster.release)) == count
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("uid", "age", "code"),
     [("other", 900, "since-other-cluster"), ("1", 0, "since-newer"), ("1", 900, "since-changed")],

@@ -65,7 +65,6 @@ def test_volumes_in_two_zones_need_one_copy():
     assert all(word in cause["nextStep"] for word in ("Copy the data", "Keep the old PVC"))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("item", "field"),

@@ -43,7 +43,6 @@ def test_cause_and_verified_fix_are_in_every_report(question):
     assert (fix["proof"], fix["changes"][0]["patch"]) == ("passes", [{"op": "add", "path": PATH, "value": "always"}])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_terminal_shows_the_cause_and_then_the_fix(question):
     text = ask_about_web(question).text

@@ -161,7 +161,6 @@ def test_commands_agree_on_the_causes_in_generated_clusters(in_tmp_path):
     assert counts[4]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("other_value", "kind"), [("blue", "Node"), ("batch", "Deployment")])
 def test_running_pods_show_the_earlier_value_of_a_taint(report_for, other_value, kind):
     def tolerating(value):

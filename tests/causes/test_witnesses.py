@@ -105,7 +105,6 @@ def test_changed_side_is_first_without_any_trial(report_for, change):
     assert report["blocked"][0]["cause"]["settings"][0]["path"] == path
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("change", [name for name, row in CHANGES.items() if row[-1]])
 def test_first_fix_restores_the_changed_side(report_for, change):
     cluster, kind, _, _ = CHANGES[change]
@@ -168,7 +167,6 @@ def test_typed_pod_is_no_witness(report_for):
     assert changed(report) == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain d1", "simulate --drain d1", "check"])
 def test_simulated_outage_is_no_change(report_for, command):
     report = report_for(f"{command} --no-fixes", [own_nodes()[0], *IN_POOL])

@@ -42,7 +42,6 @@ def test_only_a_whole_group_of_nodes_is_named_by_its_scope(nodes, text):
     assert nodes.have_at_most("1") == text
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "replicas", "spec", "words"),
     [

@@ -23,7 +23,6 @@ def binding(first, count, step="{0}+{0}"):
     return f"cel.bind(x0, {first}, {body})"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "expression",
     [

@@ -15,7 +15,6 @@ OWN_FILES = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     "command",

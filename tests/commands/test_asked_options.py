@@ -18,7 +18,6 @@ def report_of(command, **files):
     return Case(command, CLUSTER, small=SMALL, **files).run().report
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "idle_options"),
     [

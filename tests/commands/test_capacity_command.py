@@ -16,7 +16,6 @@ BOTH = ("fixtures/release-shop/manifests", *CLUSTER, "--proportions", "1:3")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -58,7 +57,6 @@ def test_counts_how_many_copies_of_a_running_pod_fit(run):
     assert json.loads(result.out)["sets"] == 5
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -16,7 +16,6 @@ def gang(name, *more):
     return ("capacity", f"fixtures/gang/{name}.yaml", *CLUSTER, *more)
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

@@ -13,7 +13,6 @@ SHOP = ("fixtures/release-shop/manifests", "-c", "fixtures/release-shop/cluster.
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

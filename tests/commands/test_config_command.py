@@ -82,7 +82,6 @@ def test_validate_lists_all_errors_and_exits_1(run):
     assert "podInitialBackoffSeconds: Invalid value: -1: must be greater than 0" in result.out
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -97,7 +97,6 @@ def test_tables_fit_terminal_width(run, monkeypatch, fixture, output, width):
     assert all(line == line.rstrip() for line in lines)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("fixture", "code", "node"),
     [
@@ -323,7 +322,6 @@ def test_uncalled_extender_is_a_caveat_and_fails_strict_caveats(run, tmp_path, s
     assert result.code == (2 if strict else 0)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("claims", [True, False], ids=["a pod with claims", "a pod without"])
 def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path, claims):
     cluster = write_cluster(tmp_path, "n1", more=RUNNING + OLD_SLICE)
@@ -374,7 +372,6 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
     assert "would be left to another scheduler" in result.out
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

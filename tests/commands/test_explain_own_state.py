@@ -35,7 +35,6 @@ def items(result):
     return result.report.get("items", [result.report])
 
 
-@pytest.mark.slow(keep=9)
 @OWNERS
 @pytest.mark.parametrize(
     ("fields", "state", "verdict"),
@@ -56,7 +55,6 @@ def test_named_pod_has_its_own_state(owner, fields, state, verdict):
     assert (report["state"]["name"], report["verdict"], bool(report["blocked"])) == (state, verdict, verdict == "no")
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("option", ["--node a2", "--versus a1,a2"])
 @pytest.mark.parametrize("fields", [{}, CRASHING, {"waiting": "ImagePullBackOff"}, {"on": "b1"}])
 def test_node_details_keep_the_verdict(option, fields):
@@ -80,7 +78,6 @@ def test_pod_selector_workload_and_cluster_give_one_cause(fields):
     assert len({report["blocked"][0]["cause"]["reason"] for report in reports}) == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("arguments", ["deploy/web", "deploy/web --node a1", "-l app=web", ""])
 @pytest.mark.parametrize(("node", "code"), [("b1", 1), ("a1", 0)])
 def test_ready_condition_does_not_count_on_a_dead_node(arguments, node, code):
@@ -119,7 +116,6 @@ def test_daemon_set_without_nodes_gets_an_answer():
     assert explain("ds/idle", idle).report["state"]["name"] == "no-nodes"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 def test_workload_of_an_operator_is_answered_for_itself(kind):
     suite = m.manifest("example.com/v1", "Suite", "main", "shop")
@@ -130,7 +126,6 @@ def test_workload_of_an_operator_is_answered_for_itself(kind):
     assert explain(f"{kind}/bad", *objects).exit_code == 1
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", ["one", "deploy/web", "node/a1", "nodes"])
 def test_caveat_applies_to_the_verdict_but_not_to_a_count(name):
     old_node = NODE | {"status": NODE["status"] | {"nodeInfo": {"kubeletVersion": "v1.30.1"}}}
@@ -179,7 +174,6 @@ def test_pod_wins_over_a_type(name):
     assert explain(name, s.pod(pod_name, namespace=namespace or "shop")).report["pod"]["name"] == pod_name
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["pvc/data", "pdb/db", "pvc data", "shop/pdb/db"])
 @pytest.mark.parametrize("has_pod", [True, False])
 def test_pvc_and_pdb_stand_for_their_workloads(name, has_pod):

@@ -20,7 +20,6 @@ def explain_args(name: str, *more: str) -> tuple[str, ...]:
     return ("explain", f"fixtures/gang/{name}.yaml", "-c", "fixtures/gang/cluster.yaml", *more)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -45,7 +44,6 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
         assert max(map(len, result.out.splitlines())) <= 80
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("gates", "codes"),

@@ -22,7 +22,7 @@ APART = ["a1", "b1"]
 BACKGROUND = placed(APART, PLAIN, "other")
 WEB = "explain shop/deploy/web"
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=3)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def soft(app="web", **fields):

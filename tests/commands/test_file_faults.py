@@ -42,7 +42,6 @@ def inputs(in_tmp_path):
     Path("out").mkdir()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("call", ["fsync", "replace"])
 @pytest.mark.parametrize("has_files", [True, False])

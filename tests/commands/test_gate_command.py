@@ -205,7 +205,6 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "code"),
     [
@@ -261,7 +260,6 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     assert message in result.err
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -130,7 +130,6 @@ def test_every_option_is_described_and_there_are_examples(run, command):
     assert f"  {' '.join(('kschedctl', *command))}" in text.split("Examples:\n")[1]
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", LEAVES, ids=" ".join)
 def test_shared_options_have_the_same_help_in_every_command(run, command):
     """The exceptions are `-o`, whose formats vary, `-q` for a command without a report, and what `render` times."""

@@ -45,7 +45,6 @@ def test_invalid_snapshot_timestamp_is_rejected(run, verb, field, value, message
     assert message in result.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", [INFO, ASK], ids=["info", "explain"])
 @pytest.mark.parametrize("old", [b"Ready", b"prod", b"worker-1", b"takenAt", b"2026", b'"template": 0', b'"name"'])
 @pytest.mark.parametrize("new", [b"\xff", b"\xed\xa0\x80", b"1e999", b"\x00", b'"', b"\\ud800"])
@@ -57,7 +56,6 @@ def test_corrupt_snapshot_bytes_cause_no_internal_error(run, verb, old, new):
     assert "internal error" not in result.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", ["json", "yaml", "nested"])
 def test_a_snapshot_in_a_list_is_read(run, form):
     plain = {"apiVersion": "v1", "kind": "List", "items": [SHOP]}
@@ -94,7 +92,6 @@ def test_name_map_and_snapshot_must_be_different_files(run, other):
     assert not Path("s.json").exists()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_sigterm_or_sighup_leaves_no_partial_file(tmp_path, number):
     code = f"""
@@ -119,7 +116,6 @@ run()
     assert sorted(os.listdir(tmp_path)) == ["cluster.json", "pod.json"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("columns", ["999999999", "0", "-5", "x", "1"])
 def test_absurd_columns_variable_gives_bounded_line_width(run, monkeypatch, columns):
     monkeypatch.setenv("COLUMNS", columns)
@@ -128,7 +124,6 @@ def test_absurd_columns_variable_gives_bounded_line_width(run, monkeypatch, colu
     assert max(map(len, result.out.splitlines())) <= 1_000
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["json", "yaml", "table", "markdown"])
 def test_non_utf8_file_name_is_accepted(run, output):
     name = os.fsdecode(b"c-\xff.json")
@@ -154,7 +149,6 @@ SCENARIO = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "markdown", "json", "yaml", "junit", "sarif", "github", "html"])
 def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
     name = os.fsdecode(b"s-\xff.json")
@@ -167,7 +161,6 @@ def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
     assert result.code == 1, result.err
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(
     ("field", "value"),
     [

@@ -42,7 +42,6 @@ def test_stdin_cannot_be_used_for_two_inputs(run, arguments):
     assert "stdin (-) can be used for only one input" in result.err
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", ["explain", "preempt", "simulate", "capacity"])
 def test_manifest_namespace_must_match_namespace_flag(run, verb):
     result = run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "other")
@@ -51,7 +50,6 @@ def test_manifest_namespace_must_match_namespace_flag(run, verb):
     assert run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "shop").code == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -81,7 +81,6 @@ def test_invalid_pod_reference_or_selector_exits_2(run, arguments, message):
     assert message in result.err
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt", "explain --kubernetes-version 1.36,1.37"])
 @pytest.mark.parametrize(
     ("arguments", "names"),
@@ -97,7 +96,6 @@ def test_selector_prefers_pending_pods(run, command, arguments, names):
     assert {item["pod"]["name"] for item in report.get("items", [report])} == names
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", ["-n shop", "-nshop", "-n=shop", "--namespace=shop --timeout 5m"])
 def test_global_options_may_precede_the_command(run, options):
     result = run(*options.split(), *CLUSTER, "explain", "web-1")
@@ -121,7 +119,6 @@ def test_go_durations_and_plain_seconds_are_parsed():
     assert parse_timeout("0s") == math.inf
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flag", ["--timeout", "--until"])
 @pytest.mark.parametrize("value", ["5m", "300", "5d", "-1s", "nan", ""])
 def test_time_flags_accept_only_valid_durations(run, flag, value):
@@ -185,7 +182,6 @@ def test_kubectl_renders_if_kustomize_is_missing(run, install):
     assert (result.code, result.err) == (1, "kubectl: kustomize: bases is deprecated\n")
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("body", "directory", "message"),
     [

@@ -71,7 +71,6 @@ def test_kind_and_name_may_be_separate_arguments(run, verb, words):
     assert run(verb, *words, *SHOP, "-q") == run(verb, "deployment/web", *SHOP, "-q")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("words", [("pods",), ("gadget", "web"), ("pod", "fixtures/quickstart/pod.yaml")])
 def test_other_arguments_are_treated_as_files_or_pod_names(run, words):
     assert f"{words[0]}: no such file, and pod" in run("explain", *words, *SHOP).err

@@ -12,7 +12,6 @@ TOPOLOGY = ("--feature-gates", "TopologyAwareWorkloadScheduling=true")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -34,7 +33,6 @@ def groups_of(run, *arguments: str):
     return report["groups"], codes
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "told"),
     [
@@ -153,7 +151,6 @@ def test_compare_evaluates_pod_groups_in_both_versions(run):
     assert "is not evaluated" not in result.out
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "fact"), [("too-big", "Insufficient cpu"), ("too-few", "only 2")])
 def test_members_of_a_gang_share_one_cause(run, name, fact):
     report = json.loads(run("simulate", "-f", f"fixtures/gang/{name}.yaml", *CLUSTER, "-o", "json").out)

@@ -596,7 +596,6 @@ def test_every_row_is_used_and_expects_a_difference():
     assert [effect.option for effect in EFFECTS if effect not in used or effect.before == effect.after] == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "simulate --scenario"])
 @pytest.mark.usefixtures("outcome_of")
 def test_pod_templates_apply_to_a_scenario_that_names_its_cluster(run, command):

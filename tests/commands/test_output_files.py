@@ -59,7 +59,6 @@ def assert_refused(command):
     assert (result.stdout, "would overwrite the input" in result.stderr, contents()) == ("", True, before)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("flag", OUTPUT_OPTIONS)
 def test_every_output_spares_an_input_under_any_name(flag):
     os.symlink("cluster.dot", "soft.dot")
@@ -148,7 +147,6 @@ def test_new_fix_file_is_json_if_its_name_says_so():
     assert json.loads(Path("fix.json").read_text())["kind"] == "Changes"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("text", "read_documents"),
     [

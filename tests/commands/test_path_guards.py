@@ -254,7 +254,6 @@ def test_overwrite_guard_knows_every_path():
     assert {flag for _, flag in WRITERS} == OUTPUT_OPTIONS.keys()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("key", READERS, ids=" ".join)
 def test_unreadable_input_is_an_error_that_names_it(run, refusal_faults, key):
     use = READERS[key]
@@ -267,7 +266,6 @@ def test_unreadable_input_is_an_error_that_names_it(run, refusal_faults, key):
     assert control.code in (0, 1), control.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("key", WRITERS, ids=" ".join)
 def test_output_never_replaces_an_input(refusal_faults, key):
     command, flag = key
@@ -285,7 +283,6 @@ def test_output_never_replaces_an_input(refusal_faults, key):
     assert not faults, "\n".join(faults)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("key", WRITERS, ids=" ".join)
 def test_failed_write_is_an_error_that_changes_nothing(run, refusal_faults, monkeypatch, key):
     def fill_disk(_descriptor):
@@ -305,7 +302,6 @@ def test_failed_write_is_an_error_that_changes_nothing(run, refusal_faults, monk
     assert not faults, "\n".join(faults)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("workspace")
 @pytest.mark.parametrize("key", [key for key in READERS if key[0] == "render"], ids=" ".join)
 def test_unreadable_input_invalidates_the_earlier_render(run, key):

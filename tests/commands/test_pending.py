@@ -136,7 +136,6 @@ def test_quiet_json_omits_per_node_details(run):
     assert brief == whole
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "json", "name"])
 @pytest.mark.parametrize(
     ("pods", "explain", "preempt"),
@@ -152,7 +151,6 @@ def test_exit_code_is_1_if_any_pod_stays_pending(run, pods, explain, preempt, ou
     assert run("preempt", "-o", output, "-c", write_yaml("cluster.yaml", [*NODES, LOW, *pods])).code == preempt
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 def test_caveat_on_any_pod_fails_strict_caveats(run, verb):
     selector = {"namespaceSelector": {"matchLabels": {"a": "b"}}, "labelSelector": {}, "topologyKey": "x"}
@@ -205,7 +203,6 @@ def test_namespace_flag_filters_pending_pods(run, verb):
     assert (item["pod"]["name"], item["pod"]["equalPods"]) == ("shop-1", ["shop-2"])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 def test_empty_namespace_flag_means_all_namespaces(run, verb):
     elsewhere = [pod(f"shop-{i}", namespace="shop") for i in (1, 2)]

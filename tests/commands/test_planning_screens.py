@@ -21,7 +21,6 @@ def passages(case, *options):
     return [" ".join(passage.split()) for passage in screen.split("\n\n")]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "key"),
     [

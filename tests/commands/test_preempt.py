@@ -115,7 +115,6 @@ def test_schema_rejects_unknown_outcome(run):
         jsonschema.validate({**report, "outcome": "Maybe"}, shipped_schema(Preemption))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("candidate", "code", "verdict"),
     [

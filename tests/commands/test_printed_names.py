@@ -52,7 +52,6 @@ def cluster(in_tmp_path):
     ]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "nodes"),
     [
@@ -80,7 +79,6 @@ def test_added_node_is_drained_by_its_short_name_but_not_with_its_pool(run, clus
         )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [

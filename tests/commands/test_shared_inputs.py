@@ -91,14 +91,12 @@ def test_conflicting_options_are_rejected_before_the_cluster_is_read(run, loads,
     assert (result.code, result.out, result.err[:6], loads) == (2, "", "error:", [])
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("line", ["check", *(f"{line} -f web.json" for line in COMMANDS if "gate" not in line)])
 def test_cluster_is_read_with_the_namespace(run, loads, line):
     run(*line.split(), "-c", "c.json", "-n", "shop", "-q")
     assert set(loads) == {"shop"}
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("line", "every_failure", "jobs"),
     [

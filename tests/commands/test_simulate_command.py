@@ -97,7 +97,6 @@ def test_patch_file_is_applied_to_workload(run, tmp_path):
     assert json.loads(result.out)["wanted"] == 1
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

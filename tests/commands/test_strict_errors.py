@@ -10,7 +10,6 @@ from tests.support import manifests as m
 from tests.support.cases import web
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(("options", "has_finding"), [([], False), (["-q"], True), (["-o", "json"], True)])
 def test_stderr_has_the_finding_unless_the_screen_does(options, has_finding):

@@ -78,20 +78,17 @@ VERBS = [
 
 @pytest.mark.parametrize("arguments", VERBS)
 class TestEveryCommand:
-    @pytest.mark.slow(keep=2)
     def test_unknown_field_warns_once_and_adds_caveat(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "-o", "json")
         assert (result.code, result.err) == (0, WARNING)
         (caveat,) = caveats_in(json.loads(result.out))
         assert (caveat["message"], caveat["mayChangeAnswer"]) == (CAVEAT, True)
 
-    @pytest.mark.slow(keep=1)
     def test_unknown_field_fails_strict_caveats(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats", "-q")
         assert result.code == 2
         assert result.err == WARNING + ERROR
 
-    @pytest.mark.slow(keep=2)
     def test_next_step_suggests_correcting_the_field(self, run, arguments):
         result = run(*arguments, "-c", "cluster.yaml", "--strict-caveats")
         assert "Next step: correct or remove the unknown fields" in " ".join(result.out.split())

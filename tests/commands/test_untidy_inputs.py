@@ -27,7 +27,6 @@ def error_of(command):
     return cli.run(*command.split(), exit_codes=[2]).stderr
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "exit_code"), [(".#web.yaml", 0), ("api.yaml", 2)])
 def test_only_an_editors_lock_may_be_a_broken_link(name, exit_code):
     os.symlink("user@host.123", f"release/{name}")

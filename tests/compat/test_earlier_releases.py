@@ -29,7 +29,6 @@ def test_flags_are_accepted(run):
         assert result.code == 0, f"{command}: {result.err}"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("in_release", ["41910a7", "e71f75c"], indirect=True)  # later records also hold results
 def test_commands_read_stored_files(run):
     expected = record("commands.json")

@@ -14,7 +14,6 @@ def reports(arguments, objects):
     return report.get("items", [report])
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("namespace", ["no", "node", "nodes"])
 @pytest.mark.parametrize(
     ("arguments", "kinds"),

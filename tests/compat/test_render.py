@@ -28,7 +28,6 @@ def printed(parts):
     return old("text:print_text")(parts if isinstance(parts, list) else [parts], LOOK)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("saved", "loaders", "functions"),
     [

@@ -48,7 +48,6 @@ def web(restarted_at=None, cpu=3000):
     return deployment
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("release", "live", "manifest", "expected"),
     [
@@ -107,7 +106,6 @@ CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"averageUtiliz
 JOBS = {"type": "Pods", "pods": {"metric": {"name": "jobs"}, "target": {"averageValue": "10"}}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("maximum", "fits"), [(30, False), (4, True)])
 @pytest.mark.parametrize(
     ("release", "autoscaler", "is_stored"),

@@ -48,7 +48,6 @@ STOPS_AT_ITS_FIRST_REASON = {"InterPodAffinity", "PodTopologySpread"}
 """These plugins give one reason, and their details list the other problems with a node."""
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.category)
 def test_failure_details_match_the_reported_filter_reasons(file, sample):
     for case in sample(decided(file)):

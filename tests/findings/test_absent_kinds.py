@@ -167,7 +167,6 @@ EXPLAINED = [
 
 
 class TestExplain:
-    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
     def test_absent_kind_is_a_caveat_only_if_the_pod_depends_on_it(self, load, objects, candidate, expected):
         answer = explain_pod(load(*NODES, *objects), made(candidate))

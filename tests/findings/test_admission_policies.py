@@ -28,7 +28,6 @@ def gate(run_on, policies, release=(WEB,)):
     return outcome(run_on, "gate", [*BASE, *policies], release)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("resource", "expression", "expected"),
     [
@@ -62,7 +61,6 @@ def test_verdict(run_on, resource, expression, expected):
     assert gate(run_on, policy("p", [resource], expression)) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate"])
 @pytest.mark.parametrize(("resource", "stage"), [("deployments", "apply"), ("pods", "create")])
 def test_denial_names_its_stage_and_validation(run_on, question, resource, stage):
@@ -111,7 +109,6 @@ def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on)
     assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manifest", "expression", "expected"),
     [
@@ -131,7 +128,6 @@ def test_other_kinds(run_on, manifest, expression, expected):
     assert gate(run_on, policy("p", [f"{manifest['kind'].lower()}s"], expression), [WEB, manifest]) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["drain", "drainable"])
 @pytest.mark.parametrize(
     ("expression", "expected"),
@@ -195,7 +191,6 @@ def test_custom_parameter_without_a_namespace_may_be_cluster_scoped(run_on):
     assert gate(run_on, policies, [WEB, m.manifest(*kind.values(), "limits", max=1)]) == DENIED
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("flags", "expected"), [((), 1), (("--redact", "names"), 2)])
 def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flags, expected):
     policies = policy("p", ["pods"], "object.metadata.labels.app != 'web'")

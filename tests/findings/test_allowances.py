@@ -51,7 +51,6 @@ def weights(report):
     return [finding["weight"] for finding in report["findings"] if finding["code"] == CHECK]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Rollout", "Pod"])
 @pytest.mark.parametrize("case", REFUSED)
 def test_gate_fails_with_the_field_and_a_tested_fix(case, kind):
@@ -73,7 +72,6 @@ def test_gate_passes_the_values_that_admission_would_set(case):
     assert cli.ask("gate --strict-caveats", CLUSTER, [*classes, web(**fields)]).exit_code == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "capacity"])
 def test_other_commands_simulate_the_pod_with_a_note(command):
     report = cli.ask_json(command, CLUSTER, [web(priority=1000)]).report
@@ -97,7 +95,6 @@ def test_gate_judges_a_patch_but_not_the_handwritten_cluster():
     assert weights(cli.ask_json("gate --patch patch.json", cluster).report) == ["blocker"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("sketch", "completion"),
     [

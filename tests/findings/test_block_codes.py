@@ -14,7 +14,6 @@ def outcome(case):
     return result.exit_code, {finding["code"]: finding["weight"] for finding in findings if finding["code"] in CASES}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", CASES)
 def test_code_blocks_only_the_failing_case(code):
     build, passing, failing = CASES[code]

@@ -68,7 +68,6 @@ COUNTED_TWICE = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "exit_code"), COUNTED_TWICE.values(), ids=COUNTED_TWICE)
 def test_pods_that_are_counted_twice_invent_no_capacity(release, exit_code):
     running = patched(BOAT, metadata={"labels": {"app": "boat", "serving.knative.dev/service": "boat"}})

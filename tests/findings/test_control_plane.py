@@ -58,7 +58,6 @@ STATES = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", STATES)
 def test_release_depends_on_a_working_control_plane(run_on, name):
     objects, weight = STATES[name]
@@ -66,7 +65,6 @@ def test_release_depends_on_a_working_control_plane(run_on, name):
     assert weights(json.loads(out)) == [weight] * bool(weight)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("stopped", [SCHEDULER, MANAGER])
 def test_every_command_has_the_check(run_on, command, stopped):
     leases = [s.lease(name, 20 * (name == stopped)) for name in (SCHEDULER, MANAGER)]
@@ -101,7 +99,6 @@ def test_clock_of_the_machine_that_takes_a_snapshot_may_differ(skew_minutes):
     assert weights(cli.run("simulate", "-c", "snapshot.json", "-f", "m.json", "-o", "json").report) == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(("age", "codes"), [(5, ["control-plane-stalled"]), (0, [])])
 def test_explain_lists_the_workloads_that_wait_for_the_controller_manager(age, codes):

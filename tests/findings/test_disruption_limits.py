@@ -45,7 +45,6 @@ DISCOVERED_LABELS = (
 )
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("first", "second", "fields", "is_unknown"),
     [
@@ -79,7 +78,6 @@ def test_nodes_without_a_pool_are_no_evidence(run_on):
     )
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("survives", "workload", "is_lost"),
     [

@@ -128,7 +128,6 @@ def test_every_kind_has_a_role_and_a_case():
     assert set().union(*(needed for _, needed in (HEALTHY | REFERENCES).values())) == set(OPTIONAL_KINDS)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("check_id", CASES)
 def test_no_failed_list_changes_a_verdict_unnoticed(check_id):
     for name, (_, case) in CASES[check_id].items():

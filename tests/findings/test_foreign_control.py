@@ -31,14 +31,12 @@ def guard(resources=("pods/eviction",), name="guard.example.com", kind="Validati
     return webhook(kind, name, "shop/guard", "", list(resources), **fields)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_eviction_webhook_leaves_every_drain_open(run_on, question):
     assert outcome(run_on, question, [*BASE, *live_deployment(), guard()]) == (2, {"eviction-webhook"})
     assert outcome(run_on, question, [*BASE, *live_deployment(), guard(["pods/exec"])]) == YES
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("configuration", "intercepts"),
     [
@@ -64,7 +62,6 @@ def test_eviction_webhook_has_no_say_without_evictions(run_on):
     assert outcome(run_on, "simulate", cluster, [PROBE], "--remove-node", "a1") == YES
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", [*DRAINS, "survives"])
 def test_pod_of_an_unknown_controller_may_not_be_replaced(run_on, question):
     cluster = [*BASE[:3], *BASE[4:], *live_deployment()]
@@ -80,14 +77,12 @@ def test_pdb_of_an_unknown_controller_blocks_and_the_fix_names_its_resource(run_
     assert "Ledger books" in report["deadlocks"][0]["nextStep"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["simulate", "gate", "capacity", "plan"])
 def test_gated_pods_are_checked_as_if_released(run_on, question):
     assert outcome(run_on, question, BASE, [m.deployment("api", 2, SPEC | GATES)]) == (2, {"foreign-gate"})
     assert report_of(run_on, question, BASE, [m.deployment("api", 2, HUGE | GATES)])[1]["verdict"] == "no"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_replacement_gets_the_gate_of_its_template(run_on, question):
     cluster = [*BASE, *live_deployment(spec=SPEC | GATES, pod_spec=SPEC)]
@@ -106,7 +101,6 @@ profiles: [{schedulerName: default-scheduler}, {schedulerName: convoy}]
 """
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 @pytest.mark.parametrize(
     ("scheduler", "label", "expected"),
@@ -127,7 +121,6 @@ API_SERVICE = m.manifest("v1", "Service", "kubernetes", "default")
 GUARD_SERVICE = m.manifest("v1", "Service", "guard", m.NAMESPACE, spec={"selector": {"app": "guard"}})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "is_open"),
     [
@@ -158,7 +151,6 @@ def borrowed_template():
     return [replica_set, running(replica_set, "api-a", SPEC)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "release", "is_open"),
     [

@@ -44,7 +44,6 @@ PROVISIONERS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "cluster", "release", "is_doubted"), PROVISIONERS.values(), ids=PROVISIONERS)
 def test_provisioner_needs_a_sign(name, cluster, release, is_doubted):
     assert doubts(cluster, [storage_class(name), claim(), WEB, *release]) == ["pvc-not-provisioned"] * is_doubted
@@ -65,7 +64,6 @@ SHARING = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("binding", ["Immediate", "WaitForFirstConsumer"])
 @pytest.mark.parametrize(("mode", "cluster", "is_doubted"), SHARING.values(), ids=SHARING)
 def test_local_path_is_not_assumed_to_share_volumes(binding, mode, cluster, is_doubted):

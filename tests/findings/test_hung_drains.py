@@ -52,7 +52,6 @@ def test_pod_that_is_slightly_late_does_not(route):
     assert outcome(ROUTES[route](cluster(1))) == ("yes", [])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [
@@ -72,7 +71,6 @@ def test_drain_does_not_wait_for_a_daemon_set_pod():
     assert outcome(Case("drain a1", [*TIMED_NODES, *agent])) == ("yes", [])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("label", "verdict"),
     [
@@ -86,14 +84,12 @@ def test_upgrade_fails_unless_the_platform_stops_waiting(label, verdict):
     assert outcome(ROUTES["upgrade"](cluster(20, nodes=nodes)))[0] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("minutes", "verdict"), [(20, "no"), (1, "yes")])
 def test_shrink_keeps_the_node(minutes, verdict):
     objects = [*cluster(minutes), s.node("a2")]
     assert Case("plan --shrink --keep b1 --keep a2", objects).report()["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["drain", "upgrade"])
 @pytest.mark.parametrize(("minutes", "passes"), [(20, False), (1, True)])
 def test_possible_agrees_with_the_verdict(route, minutes, passes):
@@ -103,7 +99,6 @@ def test_possible_agrees_with_the_verdict(route, minutes, passes):
         assert (report["upgrade"]["blockedStep"], report["upgrade"]["smallestSurge"]) == (1, None)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["gate", "upgradable"])
 @pytest.mark.parametrize(("minutes", "passes"), [(20, False), (1, True)])
 def test_expectation_agrees_with_the_verdict(route, minutes, passes):
@@ -112,7 +107,6 @@ def test_expectation_agrees_with_the_verdict(route, minutes, passes):
     assert [row["passed"] for row in rows] == [passes]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["drain", "upgrade", "gate", "upgradable"])
 def test_accepted_blocker_fails_nothing(route):
     assert ROUTES[route](cluster(20)).run("--allow-caveat", CODE).report["verdict"] == "yes"

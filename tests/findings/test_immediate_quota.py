@@ -5,7 +5,6 @@ import pytest
 from tests.support.builders import node, pod
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain a", "simulate --drain a"])
 @pytest.mark.parametrize(
     ("effects", "limit", "expected"),

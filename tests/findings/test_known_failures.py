@@ -70,7 +70,6 @@ def weights(report, code):
     return {finding["weight"] for finding in report["findings"] if finding["code"] == code}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_blocker_is_a_no_until_it_is_accepted(run_given, report_of, command, code):
     failing = BLOCKERS[code][0]
@@ -115,14 +114,12 @@ def test_blocked_workload_names_the_stage_and_the_object(report_of, code, stage,
     )
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate", "sweep", "explain", "preempt", "capacity", "plan"])
 def test_no_from_the_simulation_is_a_finding_too(report_of, command):
     _, report = report_of(command, Input([], [m.pod("huge", m.pod_spec(64_000))]))
     assert (report["verdict"], report["findings"][0]["weight"]) == ("no", "blocker")
 
 
-@pytest.mark.slow(keep=1)
 def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     typo = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}})])
     exit_code, out = run_given(command, typo)
@@ -131,7 +128,6 @@ def test_unknown_never_has_a_check_mark(run_given, report_of, command):
     assert run_given(command, typo, "--strict-caveats")[0] == 2
 
 
-@pytest.mark.slow(keep=2)
 def test_blocker_outranks_an_unknown_in_strict_mode(run_given, command):
     both = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}, "hostNetwork": True})])
     assert run_given(command, both, "--strict-caveats")[0] == 1
@@ -147,7 +143,6 @@ def test_namespace_is_not_proven_missing_by_a_partial_list(run_on):
     assert weights(json.loads(out), "namespace-missing") == {"unknown"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
@@ -169,7 +164,6 @@ def test_explain_does_not_block_an_update_on_the_volume_of_its_own_old_pod(repor
     assert report_of("simulate", Input(cluster, [update]), "--strict-caveats")[0] == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expectations", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 @pytest.mark.parametrize(("backoff_limit", "expected"), [(0, 1), (6, 0)])
 def test_job_that_a_disruption_would_fail_blocks_the_gate(run_given, expectations, backoff_limit, expected):
@@ -227,7 +221,6 @@ def test_newest_kubelet_stands_in_for_a_missing_version(run_on, kubelets, simula
     assert (weights(report, "version-assumed"), weights(report, "unknown-version")) == (weight, set())
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("writer", "manifest", "expected"),
     [

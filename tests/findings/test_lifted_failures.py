@@ -31,7 +31,6 @@ def is_doubted(cluster, fix, command="simulate"):
     return any(finding["code"].startswith("recorded") for finding in findings)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("message", "fix", "other_change"),

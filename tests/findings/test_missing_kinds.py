@@ -55,7 +55,6 @@ def explained(cluster, candidate):
 
 
 class TestCaveats:
-    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(
         ("kind", "fields"),
         [

@@ -41,7 +41,6 @@ PARTIAL = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_no_pending_pods_is_unknown(in_tmp_path, command, items, code):
@@ -57,7 +56,6 @@ def test_input_that_covers_the_question_passes_in_strict_mode(in_tmp_path, items
     assert cli.run("explain", *export(items), *flags, "--strict-caveats").report["verdict"] == "yes"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_shrink_names_no_node_unless_the_caveat_is_allowed(in_tmp_path, items, code):
     with pytest.raises(cli.NoAnswerError, match=f"--allow-caveat {code}"):
@@ -114,7 +112,6 @@ DISRUPTIONS = [
 ]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", DISRUPTIONS)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
 def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, code):
@@ -126,7 +123,6 @@ def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, cod
     assert "Cannot tell" not in answer(*arguments, "--allow-caveat", code)[3]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", DISRUPTIONS)
 def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text):
     items = [*COMPLETE, m.pdb("unused", maxUnavailable=1), m.workload("DaemonSet", "agent", m.pod_spec(1))]
@@ -159,7 +155,6 @@ def test_export_without_pvcs_fails_nothing_that_needs_them(in_tmp_path, text):
     assert answer(*question(text), *export([*WITH_CLAIM, OTHER_CLAIM]))[:3] == (1, "no", "✗")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "text",
     [
@@ -210,7 +205,6 @@ def test_continue_token_null_is_no_token(in_tmp_path, token, verdict):
     assert answer("explain", *export(COMPLETE), "-c", "more.json")[1] == verdict
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", ["simulate -f new.json", "explain new.json", "capacity new.json", "drain n1"])
 @pytest.mark.parametrize("status", ["False", "Unknown", "True"])
 def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, status):
@@ -224,7 +218,6 @@ def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, stat
         assert ("recorded-start-failure" in codes) == (status != "True")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_replicas_prove_their_service_account(in_tmp_path, replicas):
     spec = m.pod_spec(100, serviceAccountName="web")

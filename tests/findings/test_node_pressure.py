@@ -15,7 +15,6 @@ def agent(**fields):
     return m.workload("DaemonSet", "agent", m.pod_spec(10, **fields))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["simulate", "gate"])
 @pytest.mark.parametrize("taint", ["disk-pressure", "pid-pressure"])
 @pytest.mark.parametrize("workload", [agent(), m.deployment("pinned", 1, m.pod_spec(10, nodeName="a3"))])

@@ -81,7 +81,6 @@ def outcome(command, version, cluster, release=(), **files):
     return result.exit_code, sum("version" in code for code in doubts)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("version", ["1.32", "v1.33.5-eks-113cf36"])
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain", "capacity"])
 def test_only_a_release_that_uses_a_difference_is_uncertain(command, version):

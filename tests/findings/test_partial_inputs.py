@@ -58,7 +58,6 @@ def files(in_tmp_path):
         Path(name).write_text(json.dumps(data))
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("code", PARTIAL)
 @pytest.mark.parametrize(
     "command",
@@ -82,7 +81,6 @@ def test_every_command_reports_partial_input_caveat(run, command, code):
     assert (f'"code": "{code}"' in result.out) == (command != "plan --shrink")  # which refuses to make a report
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", [*PARTIAL, "directories-left-out", "whole"])
 def test_caveat_survives_a_chain_of_conversions(run, code):
     source = code
@@ -95,7 +93,6 @@ def test_caveat_survives_a_chain_of_conversions(run, code):
         assert (result.code, codes.count(code)) == ((0, 0) if code == "whole" else (2, 1))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("declared", "conversions", "exit_code"),
     [

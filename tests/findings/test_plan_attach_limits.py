@@ -7,7 +7,6 @@ from tests.support.builders import node, pod
 TEMPLATE = {"node": {"status": {"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "110"}}}}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("shape", "has_volume", "expected"),
     [(TEMPLATE, True, True), (TEMPLATE, False, False), ({"like": "a"}, True, False)],
@@ -62,7 +61,6 @@ def csi_node(name, limit):
     }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("pod_count", "new_limit", "code"), [(3, None, 0), (2, None, 0), (3, 2, 1), (3, 3, 0)])
 def test_added_node_needs_a_csi_node_to_exceed_the_limit_of_existing_nodes(ask, pod_count, new_limit, code):
     storage_class = {

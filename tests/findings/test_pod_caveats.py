@@ -9,7 +9,6 @@ COMMANDS = ["explain", "preempt", "capacity", "simulate"]
 TYPO = {"containers": [container() | {"resources": {"requests": {"cpu": "1", "memory": "512m"}}}]}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("name", "fallback", "count"), [("web", 13, 1), ("web", 2, 0), ("other", 13, 0)])
 def test_keda_fallback_above_manifest_replicas_is_a_caveat(ask, command, name, fallback, count):
@@ -25,7 +24,6 @@ def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, com
     assert "keda-fallback" not in caveats(report)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_new_memory_request_in_millibytes_is_a_strict_mode_caveat(ask, command):
     code, report = ask(f"{command} m.json -c c.json", c=[*nodes(), *running()], m=deployment(2, pod=TYPO))

@@ -66,7 +66,6 @@ def live_workload(kind, spec):
     return [workload, running(workload, "web-0", spec)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
@@ -76,7 +75,6 @@ def test_omitted_field_is_decided(form, kind, spec, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["dump", "snapshot"])
 @pytest.mark.parametrize(("prefix", "expected"), [("mirror.", {"blocker"}), ("example.", set())])
 def test_parameter_is_decided(form, prefix, expected):
@@ -85,7 +83,6 @@ def test_parameter_is_decided(form, prefix, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["dump", "snapshot", "redacted"])
 @pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
 def test_restart_is_decided(form, spec, expected):
@@ -113,7 +110,6 @@ def test_outcome_holds_until_a_change_touches_what_the_policy_reads(form, expect
     assert with_patch("image", "other.example/app:1") == expected
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("resource", ["pods", "deployments"])
 @pytest.mark.parametrize(
     ("form", "spec", "fields", "expected"),
@@ -180,7 +176,6 @@ def test_failed_list_counts_if_its_counterpart_was_read(kept, resource, expressi
     assert weights("drain", "a1") == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "field"),
     [("runtimeclasses.node.k8s.io", "runtimeClassName"), ("priorityclasses.scheduling.k8s.io", "priorityClassName")],
@@ -192,7 +187,6 @@ def test_failed_list_of_classes_counts_if_a_new_pod_names_one(resource, field, i
     assert ("unknown" in weights("drain", "a1", code="kind-missing")) == is_named
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
 def test_large_list_is_read_again_and_reaches_workers(dump):
     padding = m.manifest("v1", "ConfigMap", "padding", m.NAMESPACE, data={"text": "x" * 40_000})
@@ -202,7 +196,6 @@ def test_large_list_is_read_again_and_reaches_workers(dump):
     assert full_objects.find(("Deployment", m.NAMESPACE, "web"))["spec"]["template"]["spec"] == PROBED
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("comment", "is_managed", "expected"),
     [("", False, {"blocker"}), ("# Source: web/templates/web.yaml", False, {"unknown"}), ("", True, set())],

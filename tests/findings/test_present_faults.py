@@ -29,7 +29,6 @@ def ended_pod(owner, phase, minutes):
     return s.pod(name, owner, phase=phase, ready=False, deletionTimestamp=s.ago(minutes))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "explain sts/db -n shop", "simulate"])
 @pytest.mark.parametrize("phase", ["Failed", "Succeeded"])
 def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
@@ -38,7 +37,6 @@ def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
     assert [entry["cause"]["code"] for entry in result.report["blocked"]] == ["old-pod-terminating"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("minutes", "exit_code"), [(20, 2), (0, 0)])
 @pytest.mark.parametrize("phase", ["Failed", "Running"])
 def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code):
@@ -74,7 +72,6 @@ def test_rollout_that_waits_for_a_slow_pod_is_not_said_to_complete(minutes, comp
     assert "lacks pods" not in text
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("minutes", "release", "exit_code"),
     [

@@ -32,7 +32,6 @@ def tainted(name, taint):
     return m.node(name) | {"spec": {"taints": [taint]}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["gate", "simulate"])
 @pytest.mark.parametrize(
     ("node", "fields", "is_reported"),
@@ -144,7 +143,6 @@ def test_redacted_snapshot_keeps_the_preemption(run, capsys, fields):
     assert list(map(len, objects_of(report, "recently-preempted"))) == [2]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("replicas", "start", "name"), [(2, 0, "db-2"), (2, 5, "db-7"), (0, 0, "db-0")])
 def test_additional_replica_of_a_stateful_set_is_the_next_ordinal(run, replicas, start, name):
     owner = m.stateful_set("db", replicas, SPEC, ordinals={"start": start})
@@ -205,7 +203,6 @@ def limits(resources):
     return {"containers": [SPEC["containers"][0] | {"resources": {"limits": resources}}]}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("fields", "is_refused"),

@@ -34,7 +34,6 @@ def gate(run_on):
     return run
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_in_release", [True, False])
 @pytest.mark.parametrize("kind", CASES)
 def test_pruned_object_blocks_only_while_a_workload_needs_it(gate, kind, is_in_release):
@@ -78,7 +77,6 @@ CERTIFICATE = m.manifest("cert-manager.io/v1", "Certificate", "tls", m.NAMESPACE
 SEALED = m.manifest("bitnami.com/v1alpha1", "SealedSecret", "orders", m.NAMESPACE)
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("before", "after", "code"),
     [

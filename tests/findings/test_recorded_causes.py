@@ -24,7 +24,6 @@ def webhook(**fields):
     return m.manifest("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "bind", webhooks=webhooks)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("manifests", "exit_code", "weights"),
     [

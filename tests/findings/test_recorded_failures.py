@@ -90,7 +90,6 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -100,7 +99,6 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
     assert quote in finding["message"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run_on, command, name):
@@ -211,7 +209,6 @@ def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, reco
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [
@@ -262,7 +259,6 @@ def namespaces_behind_webhook(**labels_of_other):
 DENIED_BY_GUARD = 'admission webhook "guard.example.com" denied the request: set an owner'
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("message", "guard", "later_pods_in", "verdict"),
     [

@@ -27,7 +27,6 @@ EXPECTATIONS = {"schedulable": "all", "drainable": "*"}
 CHECK = "check --fail-mode gone"
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("question", "convert"),
     [

@@ -76,7 +76,6 @@ def test_required_references(spec, expected):
     assert required_references({"spec": spec}) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
     assert strict_outcome(LISTS, [api(kind)], command=command) == BLOCKED
@@ -84,7 +83,6 @@ def test_listed_kind_blocks_in_every_command(strict_outcome, command, kind):
     assert strict_outcome(LISTS, [api(kind), named(kind)], command=command) == PASSES
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_namespace_must_match_unless_the_manifest_has_none(strict_outcome, kind):
     assert (
@@ -94,7 +92,6 @@ def test_namespace_must_match_unless_the_manifest_has_none(strict_outcome, kind)
     assert strict_outcome(LISTS, [api(kind), named(kind, namespace=None)]) == PASSES
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("kind", "expected"), [("ServiceAccount", UNKNOWN), ("ConfigMap", NOTED), ("Secret", NOTED)])
 def test_unlisted_kind_is_proven_by_a_running_pod(strict_outcome, kind, expected):
     assert strict_outcome(web(), [api(kind)]) == expected
@@ -167,7 +164,6 @@ def test_order_of_the_release(strict_outcome, kind, late):
     assert strict_outcome(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
 def test_pruned_object(strict_outcome, run, kind, annotations, expected):
@@ -200,7 +196,6 @@ def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     assert strict_outcome(cluster, [independent], command=command)[1] == set()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("redact", [(), ("--redact", "names")])
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_snapshot_keeps_names_and_references(strict_outcome, run, kind, redact):

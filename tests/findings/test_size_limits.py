@@ -78,7 +78,6 @@ def test_limit_does_not_change_the_result(name):
     assert outcome(case, limits) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", FAILURES)
 def test_limit_does_not_turn_a_failure_into_a_pass(name):
     limits, case = FAILURES[name]

@@ -13,7 +13,6 @@ ALL = {"schedulable": "all"}
 ENFORCED = "node(s) didn't match scheduler-enforced node affinity"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "verdict"), [("1", 0), ("9", 1)])
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity", "gate gate.json"])
 def test_allow_caveat_lets_an_unknown_version_pass_strict_mode(ask, command, cpu, verdict):
@@ -27,7 +26,6 @@ def sweep_of(*files, **fields):
     return VERSION | {"kind": "Sweep", "axes": [{"name": "case", "scenarios": files}]} | fields
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["gate a.json b.json", "sweep sweep.json", "simulate --scenario b.json"])
 def test_allow_caveats_applies_only_to_its_own_scenario(ask, command):
     strict = scenario(ALL, cluster="old.json", metadata={"name": "b"})
@@ -61,7 +59,6 @@ def pending(reason, name="stuck", **spec):
     return pod(name, **spec) | {"status": {"phase": "Pending", "conditions": [condition]}}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("stuck", "differs"),

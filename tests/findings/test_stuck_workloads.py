@@ -132,7 +132,6 @@ def shortfalls(path):
     return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", STUCK)
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(run, name):
     objects, expected = STUCK[name]
@@ -197,7 +196,6 @@ def test_many_workloads_fit_one_screen(run, golden):
     golden(Path(__file__).parents[1] / "gallery" / "commands" / "stuck-workloads.txt", done.out)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
 def test_other_formats_name_every_workload_and_escape_recorded_text(run, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")
@@ -276,7 +274,6 @@ def fixes_in(run, *arguments):
     return [fix for item in report.get("items", [report]) for fix in item["fixes"]] + report.get("fixes", [])
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("selection", [(), ("deploy/web", "-n", "shop")], ids=["all", "named"])
 @pytest.mark.parametrize("refusal", REFUSALS_ON_RECORD)
 def test_more_nodes_do_not_fix_a_refusal_that_only_the_cluster_has_recorded(run, refusal, selection):

@@ -27,7 +27,6 @@ def weight(request, monkeypatch):
     return request.param
 
 
-@pytest.mark.slow(keep=2)
 def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, command, weight):
     code, out = run_on(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
     report = json.loads(out)
@@ -36,6 +35,5 @@ def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, c
     assert [(f["weight"], f["stage"]) for f in report["findings"] if f["code"] == "toy"] == [(weight, "start")]
 
 
-@pytest.mark.slow(keep=1)
 def test_check_leaves_other_pods_alone(run_on, command, weight):
     assert run_on(command, NODES, [m.pod("web", m.pod_spec(1000))], "--strict-caveats")[0] == 0

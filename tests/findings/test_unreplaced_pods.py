@@ -65,7 +65,6 @@ def result_of(run_on, *arguments, **options):
     return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize(
     "make_spec", [lambda v: with_port(100, v), lambda v: spec(3000, v)], ids=["host port", "capacity"]
@@ -85,7 +84,6 @@ def test_fix_in_the_middle_of_a_stuck_surge(run_on, kind, make_spec, fix):
         assert code == (fix == "none"), out
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "code"), [("OrderedReady", 1), ("Parallel", 0)])
 @pytest.mark.parametrize("version", [1, 3], ids=["rollback", "template"])
 def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, code, version):
@@ -97,7 +95,6 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, c
     assert run_on("simulate", cluster, [database(spec(100, version))])[0] == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [
@@ -138,7 +135,6 @@ def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
         )[0] == code, result[1]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tolerates", [True, False])
 def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])

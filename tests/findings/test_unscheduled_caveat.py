@@ -12,7 +12,6 @@ QUOTA = manifest("v1", "ResourceQuota", hard={"pods": "1"})
 TOO_LARGE = deployment(2, cpu="5")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "existing", "release", "expected"),
     [

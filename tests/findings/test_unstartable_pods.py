@@ -12,7 +12,6 @@ from tests.support.check_clusters import app
 WITHOUT_TAG = web(**container(image="example.com/app:"))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "capacity", "capacity --target 2", "plan"])
 def test_every_command_blames_the_mistake_and_not_the_nodes(in_tmp_path, command):
     report = cli.ask_json(f"{command} --no-fixes", NODES, [WITHOUT_TAG]).report

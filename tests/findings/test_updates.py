@@ -89,7 +89,6 @@ def queued(obj, queue="a", **annotations):
     return obj
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("release", "is_refused"),
     [
@@ -108,7 +107,6 @@ def test_kueue_refuses_updates(run_on, release, is_refused):
     assert ("apply-rejected" in outcome(run_on, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("version", "fields", "annotations", "is_unknown"),
     [

@@ -158,7 +158,6 @@ def outside():
     return write_checkout("private", DATA)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "name",
     [
@@ -176,7 +175,6 @@ def test_route_works_only_within_the_repository(name, outside):
     assert_refused(route(Path("../.git")) | data_in(".git"))
 
 
-@pytest.mark.slow(keep=11)
 @pytest.mark.parametrize("name", REFUSED_ROUTES)
 def test_reference_is_refused_before_a_program_reads_it(name, outside):
     assert_refused(REFUSED_ROUTES[name](outside))
@@ -230,7 +228,6 @@ def test_fetched_source_is_confined_too(outside, monkeypatch):
     assert ("name: db" in output, "bad/web.yaml leads outside" in output, WORD in output) == (True, True, False)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "url", [f"https://{WORD}@git.example/a", f"https://ci:a/{WORD}@git.example/a", f"https://git.example/a?key={WORD}"]
 )

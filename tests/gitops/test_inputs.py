@@ -29,7 +29,6 @@ def copies(layout, first, second):
     return files | {first_name: [first], second_name: [second]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_conflict_is_an_error_unless_the_base_has_it(layout):
     conflicting = copies(layout, deployment(cpu="9"), deployment())
@@ -42,7 +41,6 @@ def test_conflict_is_an_error_unless_the_base_has_it(layout):
     assert "the base has the same copies" in render(WITH_BASE)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_identical_copies_count_once(layout):
     assert RenderedChange({}, copies(layout, deployment(), deployment())).gate()["verdict"] == "yes"
@@ -106,7 +104,6 @@ def test_path_needs_objects_in_one_revision(name):
     render(WITH_BASE)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("text", "line"),
     [("a: b: c", 10), (ALIASES, 16), ("a: " + "[" * 100_000, 10), ("a: &a [*a]", 10)],

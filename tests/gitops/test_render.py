@@ -32,7 +32,6 @@ def test_new_and_unsupported_fields_are_named(resource, paths):
     assert [text.split()[0] for text in unsupported_fields(resource)] == paths
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "verdict"),
     [
@@ -47,7 +46,6 @@ def test_unknown_field_matters_only_if_the_change_touches_its_application(head, 
     assert RenderedChange(files(new=1), head).gate()["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("spec", [None, "text", [1], {"sourceRef": 1, "source": [], "chart": "a", "dependsOn": 1}])
 @pytest.mark.parametrize("resource", [application(), kustomization(), helm_release()], ids=lambda obj: obj["kind"])
 def test_malformed_resource_never_renders(resource, spec):

@@ -40,7 +40,6 @@ def protection(change):
     return change.base["Deployment/old"]["metadata"]["annotations"].get("argocd.argoproj.io/sync-options")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("policy", "expected"),
     [
@@ -57,7 +56,6 @@ def test_sync_policy_decides_about_a_removed_workload(policy, expected):
     assert protection(RenderedChange(files | OLD, files)) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("finalizers", "parent_policy", "expected"),
     [
@@ -94,7 +92,6 @@ def project(*namespaces, name="retail", **spec):
     return resource("argoproj.io/v1alpha1", "AppProject", name, "argocd", destinations=destinations, **spec)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("new_project", "expected"),
     [
@@ -117,7 +114,6 @@ def test_project_limits_an_application(new_project, expected):
     assert RenderedChange(head, head | OLD).outcome == "rendered"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("files", "expected"),
     [
@@ -243,7 +239,6 @@ CHARTS_URL = "https://charts.example.com/stable"
 PRIVATE = repository_secret(CHARTS_URL, password="hunter2")
 
 
-@pytest.mark.slow(keep=2)
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("repository", "secrets", "permitted", "vendored", "is_withheld"),
@@ -317,7 +312,6 @@ def test_new_health_check(slip):
     assert RenderedChange(head, head | OLD).outcome == "rendered"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "helm", [{"valueFiles": ["$own/a.yaml"]}, {"fileParameters": [{"name": "a", "path": "$own/a"}]}]
 )
@@ -349,7 +343,6 @@ UMBRELLA = CHART | {
 STALE_LOCK = {"chart/Chart.lock": [{"dependencies": [DEPENDENCY], "digest": "sha256:0"}]}
 
 
-@pytest.mark.slow(keep=2)
 @NEEDS_HELM
 @pytest.mark.parametrize(
     ("files", "verdict", "reason"),

@@ -64,7 +64,6 @@ def pod_group(size, total):
     return [pod | {"metadata": pod["metadata"] | metadata} for pod in pods]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("release", "scheduled", "held"),
     [
@@ -93,7 +92,6 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [
@@ -121,7 +119,6 @@ def test_all_commands_agree_on_why_a_job_is_held(ask, objects, release, code):
     assert ask("plan -c cluster.json -f release.json --catalogue types.json", types=catalogue("a"))[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("workers", "code"), [(15, 0), (16, 1)])
 def test_roles_that_the_quota_admits_must_also_fit_the_nodes_together(ask, workers, code):
     files = {"cluster": cluster(queue=q.cluster_queue(cpu=99)), "release": ray_cluster(workers)}
@@ -223,7 +220,6 @@ def stuck_cluster(*objects, flavor=TAINTED, queue=None, **fields):
     return [*NODES, flavor, queue or q.cluster_queue(), q.local_queue(), q.priority_class(), job, recorded, *objects]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "fix"),
     [
@@ -292,7 +288,6 @@ def test_finished_hook_returns_its_quota(ask):
     assert (code, holds(report)) == (0, {})
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("unavailable", "code"), [(0, 1), (1, 0)])
 def test_rollout_of_a_queued_deployment_needs_quota_for_its_surge(ask, unavailable, code):
     strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": unavailable}}
@@ -326,7 +321,6 @@ def test_capacity_ends_at_the_quota_and_a_job_has_one_flavor(ask, release, sets)
     assert report["sets"] == sets
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "code"),
     [

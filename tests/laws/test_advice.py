@@ -186,7 +186,6 @@ def test_drain_advises_a_node_only_if_the_pods_can_move_there(fields, node_helps
     assert any(advised_options(web.cause.next_step)) == node_helps
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("route", "variant"),
     [
@@ -222,7 +221,6 @@ def instance(suffix, node, owner):
     return [owned(obj, owner) if owner else obj for obj in (pod, claim)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("suffixes", "owner"), [("12", None), ("12", OPERATOR), ("xy", OPERATOR)])
 def test_new_claim_is_like_its_siblings(suffixes, owner):
     classes = [m.storage_class(), m.storage_class() | {"metadata": {"name": "archive"}}]
@@ -243,7 +241,6 @@ def test_operator_replaces_its_own_claim(problem, route):
     assert action.instruction.startswith("Delete the pending pod orders-2")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_owned", [True, False])
 def test_pdb_is_not_tried_with_a_rule_that_cannot_count_its_pods(is_owned):
     job = m.workload("Job", "db", m.pod_spec(100, restartPolicy="Never")) | {"apiVersion": "batch/v1"}

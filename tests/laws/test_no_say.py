@@ -69,7 +69,7 @@ def test_additions_keep_the_screens_of_a_recorded_problem(problem):
         assert Reading.of(show(with_additions(question, additions))) == original
 
 
-@law(seeds=4, quick=2)
+@law(seeds=4, quick=1)
 @pytest.mark.parametrize("addition", ADDITIONS)
 @pytest.mark.parametrize("name", GENERATED_QUESTIONS)
 def test_addition_keeps_the_screen_of_a_generated_cluster(trial, name, addition):

@@ -70,7 +70,7 @@ def test_printed_simulation_keeps_options_that_affect_the_answer(trial, option):
     assert repeat(command).report == ask(f"simulate {options}").report
 
 
-@law(quick=2)
+@law(quick=1)
 @pytest.mark.parametrize("question", [*QUESTIONS.values(), "explain -n shop", "explain -A", f"preempt {WEB}"])
 def test_printed_commands_run_and_keep_the_changes(trial, question):
     TRANSITIONS["delete"].before.write()

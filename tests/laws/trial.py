@@ -27,12 +27,12 @@ def assume(condition) -> None:
 
 
 def law(*, seeds: int = 1, quick: int = 0):
-    """Run a test with `seeds` trials for each of its parameters. Without `--full`, run `quick` cases in all."""
+    """Run a test with `seeds` trials for each of its parameters. Without `--full`, run the first `quick`."""
+    trials = [pytest.param(seed, marks=() if seed < quick else pytest.mark.slow) for seed in range(seeds)]
 
     def decorate(check):
         @pytest.mark.all_orders
-        @pytest.mark.slow(keep=quick)
-        @pytest.mark.parametrize("trial", range(seeds), indirect=True)
+        @pytest.mark.parametrize("trial", trials, indirect=True)
         @functools.wraps(check)
         def test(trial, **parameters):
             for number in range(_MAX_DRAWS):

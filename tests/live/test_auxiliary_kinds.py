@@ -13,7 +13,6 @@ from tests.support.whatif import CONFIGURATION, objects
 HPAS = "/apis/autoscaling/v2/horizontalpodautoscalers"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("namespace", ["", "default"])
 def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, server, namespace):
     for kind in (kind for kind in KINDS if kind.is_add_on or kind.group == "autoscaling"):

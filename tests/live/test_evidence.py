@@ -19,7 +19,6 @@ def test_events_are_listed_once_with_a_field_selector(admin, server):
     assert "reason!=Pulled" in query["fieldSelector"].split(",")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("reply", [status(403, "Forbidden", "no"), status(400, "BadRequest", "no"), Reply(200, b"<")])
 def test_unreadable_events_are_recorded_as_missing(admin, server, reply):
     server.always(EVENTS, reply)

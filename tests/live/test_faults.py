@@ -67,7 +67,6 @@ def test_single_api_server_fault_gives_snapshot_or_clean_error(admin, server, ou
     assert isinstance(outcome(admin), Snapshot | ClusterError)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_persistent_api_server_fault_gives_clean_error(admin, server, outcome, fault):
     for kind in KINDS:
@@ -78,7 +77,7 @@ def test_persistent_api_server_fault_gives_clean_error(admin, server, outcome, f
     assert len(str(result)) < 2_000 or isinstance(result, Snapshot)
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_random_api_server_faults_give_snapshot_or_clean_error(admin, server, outcome, seed):
     rng = Random(seed)

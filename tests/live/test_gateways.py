@@ -13,7 +13,6 @@ def redirect(location, code=307):
     return Reply(code, b"", {"Location": location})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", [301, 302, 303, 307, 308])
 @pytest.mark.parametrize("location", ["/version", "{}/version"])
 def test_redirect_on_the_same_server_is_followed(admin, server, code, location):
@@ -52,7 +51,6 @@ def test_redirected_request_for_names_still_asks_for_a_table(admin, server):
     assert "as=Table" in server.seen[-1].headers["accept"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("path", [PODS, PDBS, "/api/v1/events"])
 @pytest.mark.parametrize("code", [403, 404, 503])
 def test_list_that_fails_on_a_later_page_is_an_error(admin, server, path, code):

@@ -12,7 +12,6 @@ DISCOVERY = "/.well-known/openid-configuration"
 EXPIRED = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s"))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("config", "is_system_ca", "is_trusted"),
     [

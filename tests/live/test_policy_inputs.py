@@ -14,7 +14,6 @@ def test_nothing_is_kept_without_policies(admin):
     assert (snapshot.full_objects, snapshot.header.policy_outcomes) == (None, None)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "status", "is_read"), [("Limit", 200, True), ("Limit", 403, False), ("Secret", 200, False)]
 )

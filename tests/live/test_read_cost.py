@@ -93,7 +93,6 @@ def test_new_namespace_does_not_get_the_names_of_the_only_listed_one(run_live, s
     assert weights(run_live("gate -f release.yaml", *release), "config-missing") == ["blocker"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("reply", "weight"),
     [
@@ -138,7 +137,6 @@ def test_namespaces_beyond_the_limit_are_recorded(admin, monkeypatch):
     assert truncated == {"configmaps", "serviceaccounts"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "timeout", "weight"), [("web", "120s", "unknown"), ("new", "5s", "note")])
 def test_lasting_429_on_an_optional_kind_is_a_gap(run_live, server, name, timeout, weight):
     server.always("/apis", Reply(200, {"groups": [{"name": "keda.sh"}]}))

@@ -80,7 +80,6 @@ USERS = [
 ]
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(("user", "message"), USERS)
 def test_invalid_credentials_are_not_leaked_in_errors(configure, fails, server, user, message):
     fails(configure(user), message)
@@ -110,7 +109,6 @@ def test_rejected_proxy_password_is_not_leaked(configure, fails, server, scheme,
         fails(configure(cluster={"proxy-url": f"{scheme}://jane:{SECRET}@{address}"}), message)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("code", [200, 302, 400, 401, 403, 503])
 def test_token_echoed_by_server_is_not_leaked(configure, fails, server, code):
     for path in ("/api/v1/pods", "/api/v1/namespaces/default/pods", "/api/v1/nodes"):

@@ -325,7 +325,6 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match="does not serve nodes"):
             take(admin)
 
-    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize(
         ("nodes", "told"),
         [

@@ -41,7 +41,6 @@ def test_snapshot_contains_every_object(admin: Connection, request: pytest.Fixtu
     assert [reduce_object(obj) for obj in snapshot.objects] == list(snapshot.objects)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("server", "missing"),
     [

@@ -62,7 +62,6 @@ def pairs(struct: inspect.StructType, model: str, seen: set) -> Iterator[tuple[i
             yield from pairs(inner, inside, seen)
 
 
-@pytest.mark.slow(keep=14)
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.kind)
 def test_every_kubernetes_client_field_is_read_or_listed_as_ignored(kind):
     """If this fails after a client update, add the new field names to the list."""

@@ -53,7 +53,6 @@ UNRECORDED_METRICS = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("added", UNRECORDED_METRICS.values(), ids=UNRECORDED_METRICS)
 @pytest.mark.parametrize(("maximum", "expected"), [(30, IS_UNKNOWN), (FITTING_MAXIMUM, PASSES)])
 def test_added_metric_is_unknown_only_if_the_maximum_does_not_fit(added, maximum, expected):
@@ -122,13 +121,11 @@ TRIGGER_EDITS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("triggers", "expected"), TRIGGER_EDITS.values(), ids=TRIGGER_EDITS)
 def test_edited_triggers_add_pods_at_the_load_of_the_generated_hpa(triggers, expected):
     assert outcome([scaled_object(*LIVE_TRIGGERS), GENERATED], [scaled_object(*triggers)]) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("threshold", "maximum", "expected"), [("30", 30, IS_UNKNOWN), ("30", FITTING_MAXIMUM, PASSES), ("90", 30, PASSES)]
 )
@@ -173,7 +170,6 @@ UNREAD_EDITS = {
 }
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["gate -f", "simulate --patch"])
 @pytest.mark.parametrize(("old", "new", "maximum", "expected"), UNREAD_EDITS.values(), ids=UNREAD_EDITS)
 def test_edit_of_an_unread_threshold_is_unknown(command, old, new, maximum, expected):

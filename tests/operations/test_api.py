@@ -114,7 +114,6 @@ def test_running_pod_is_evaluated_as_if_recreated():
     assert answer == explain_existing(cluster, "load-1")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("pending", [explain_pending, preempt_pending], ids=["explain", "preempt"])
 def test_equivalent_pending_pods_share_one_result(pending, tmp_path):
     path = tmp_path / "cluster.json"

@@ -63,7 +63,6 @@ STATES = {
 }
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(("node", "objects", "state", "exit_code"), STATES.values(), ids=STATES)
 def test_state_and_strict_exit_code(node, objects, state, exit_code):
     result = case("explain node/a1", node, objects).run("--strict-caveats", "--no-fixes")
@@ -129,7 +128,6 @@ def test_usage_errors(arguments, message):
     assert message in cli.run("explain", *arguments.split(), "-c", "cluster.json", exit_codes=[2]).stderr
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html", "name", "yaml"])
 def test_saved_report_reads_the_same(output):
     question = case("explain node/a1 --no-fixes", CORDONED, BLOCKED_EVICTIONS["pdb"])

@@ -14,7 +14,6 @@ def open_codes(result):
     return {caveat["code"] for caveat in result["simulation"]["cluster"]["caveats"] if caveat["weight"] != "note"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 @pytest.mark.parametrize(("edit", "code"), [({"image": "app:2"}, 1), ({"env": {"A": "b"}}, 1), ({}, 0)])
 def test_new_template_must_reach_its_pods(gate, kind, edit, code):
@@ -42,7 +41,6 @@ def test_blocker_of_a_new_template_counts(gate, image, code):
     assert gate([web("app:1")], [web(image), OTHER], "--no-fixes", running=[], nodes=nodes)[0].code == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("running", "base", "expect"),
     [
@@ -82,7 +80,6 @@ def sealed(**annotations):
 SECRET = m.manifest("v1", "Secret", "db", m.NAMESPACE)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("base", "head", "code"),
     [

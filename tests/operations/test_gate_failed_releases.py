@@ -40,7 +40,6 @@ def verdict(gate):
     return run
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "code"),
     [
@@ -54,7 +53,6 @@ def test_repair_must_fit(verdict, head, code):
     assert verdict([STUCK], [head], [])[0] == code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("change", [[BUMPED, CONFIG_MAP], [app("web"), CONFIG_MAP | {"data": {}}], [app("web")]])
 @pytest.mark.parametrize("events", [PRE_HOOK, POST_HOOK])
 def test_hook_that_does_not_fit_stops_any_change_of_its_release(verdict, events, change):
@@ -83,7 +81,6 @@ def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     assert verdict(chart(app("web"), hook), chart(BUMPED, hook), running) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "web", "codes"),
     [("shop", BUMPED, {"helm-wait-times-out"}), ("blog", BUMPED, set()), ("shop", app("web"), set())],
@@ -95,7 +92,6 @@ def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, re
     assert verdict(chart(app("web")) + stuck, chart(web) + stuck, running) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"helm-history-unknown"}), (10, 3000, set()), (9000, 100, set())]
 )
@@ -115,7 +111,6 @@ def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, 
     assert verdict(base, chart(app("web"), app("new", 2, 2500)), running) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cpu", "expected"), [(10, (0, set())), (3000, (2, {"hook-waits-for-job"})), (9000, (1, set()))]
 )
@@ -125,7 +120,6 @@ def test_post_hook_can_use_what_a_job_frees(verdict, cpu, expected):
     assert verdict([], chart(*jobs, job("check", m.pod_spec(cpu), **POST_HOOK)), []) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("base_cpu", "backup_cpu", "codes"), [(9000, 9000, {"helm-history-unknown"}), (20, 9000, set()), (9000, 10, set())]
 )
@@ -136,7 +130,6 @@ def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, backup_
     assert verdict(base, head, []) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("policy", "weight", "is_in_base", "codes"),
     [
@@ -157,7 +150,6 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize(
     ("hook_cpu", "is_from_helm", "is_restored", "codes"),

@@ -49,7 +49,6 @@ def test_chart_that_was_rendered_without_its_namespace_is_refused():
     assert gate("-n", "shop")[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete"])
 def test_hooks_that_do_not_run_are_no_change(events):
     for side in ("base", "head"):
@@ -59,7 +58,6 @@ def test_hooks_that_do_not_run_are_no_change(events):
         assert (code, changed_workloads(scenario)) == (0, set())
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "hook",
     [

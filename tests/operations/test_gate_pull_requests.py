@@ -58,7 +58,6 @@ def test_gate_without_any_input_is_a_usage_error(run, in_tmp_path):
     assert run("gate", "-c", "cluster.json", "--drain", "a1", "--base", "running.yaml").code == 2
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("annotations", "code"),
     [({}, 0), ({"helm.sh/resource-policy": "keep"}, 1), ({"argocd.argoproj.io/sync-options": "Prune=false"}, 1)],
@@ -83,7 +82,6 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -114,7 +112,6 @@ def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, he
     assert done.code == (expected != {"existing"})
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("head", "change"),
     [
@@ -320,7 +317,6 @@ def line_with(path, text):
     return str(next(number for number, line in enumerate(Path(path).read_text().splitlines(), 1) if text in line))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "expected"),
     [("shop/templates/web.yaml", "templates/web.yaml"), ("shop/charts/redis/templates/web.yaml", "values.yaml")],
@@ -359,7 +355,6 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("taken_at", "flags", "code", "warns"),
     [
@@ -390,7 +385,6 @@ def test_stale_snapshot_warns_or_fails(run, in_tmp_path, monkeypatch, taken_at, 
     assert (done.code, "warning" in done.err) == (code, warns)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(
     ("name", "flags", "is_guessed"),
@@ -406,7 +400,6 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "expect",
     [

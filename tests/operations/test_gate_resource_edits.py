@@ -159,7 +159,6 @@ def restart(run, workload, owner, *others, is_cordoned=False):
     return run("gate", "-f", head, *flags).code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("group", "kind", "code"),
     [

@@ -32,7 +32,6 @@ def hpa(target, maximum, load=None, minimum=2, field="averageUtilization"):
     return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec, status=status)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("others", [[], [m.workload("Deployment", "web", m.pod_spec(900, image="app:2"))]])
 @pytest.mark.parametrize(
     ("live", "edited", "expected"),
@@ -68,7 +67,6 @@ def custom_hpa(kind, field, target, load=None, maximum=30):
     return autoscaler
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "metric", [("external", "value"), ("external", "averageValue"), ("pods", "averageValue"), ("object", "value")]
 )
@@ -112,7 +110,6 @@ def test_higher_target_frees_no_room():
     assert verdict([WEB, hpa(30, 30, 30)], [hpa(90, 30), m.deployment("api", 6, m.pod_spec(900))]) == "no"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("bound", "recommended", "policy", "expected"),
     [
@@ -133,7 +130,6 @@ def test_vpa_obeys_a_limit_range_of_type_pod(bound, recommended, policy, expecte
     assert verdict([vpa, limits], [m.deployment("web", 1, spec)]) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("base", [[WEB], []])
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize(("cpu", "expected"), [(100, "yes"), (2000, "unknown")])

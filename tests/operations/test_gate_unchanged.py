@@ -100,7 +100,6 @@ def deploy_troubles(named_troubles):
     Path("cluster.json").write_text(json.dumps(cluster))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", TROUBLES)
 def test_trouble_stops_only_the_change_that_adds_it(check, name):
     old = TROUBLES[name]("old")
@@ -114,7 +113,7 @@ def test_trouble_stops_only_the_change_that_adds_it(check, name):
     assert (done := check(base, [*old, app("web", 9, 3000)])).code == 1, done.out
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GATE_SEEDS", "40"))))
 def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     generator = random.Random(seed)
@@ -205,7 +204,6 @@ def checkouts(in_tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(Path.cwd()), prepend=":")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("flag", "base_flag"), [("-f", "--base"), ("-k", "--base-kustomize")])
 @pytest.mark.parametrize(
     ("head", "base", "expected"),

@@ -101,7 +101,6 @@ def test_cronjob_is_reported_without_replica_count(run, verb):
     assert "simulate -f pod.yaml" in output
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     "reference", ["deployment/api", "deploy/api", "deployments/api", "deployment.apps/api", "Deployment/api"]
@@ -179,7 +178,6 @@ LEFT_OUT = "pod group default/train-w is ignored, because feature gate GenericWo
 BOTH_GATES = "--feature-gates GenericWorkload=true,GangScheduling=true"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("version", "membership", "code", "told"),
@@ -309,7 +307,6 @@ def test_bound_pod_is_evaluated_as_if_recreated(run, verb, expected):
 NAMESPACE = plain("Namespace", "prod")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidates", "cluster", "missing"),

@@ -43,7 +43,6 @@ def victims(report):
     return [victim["name"] for preemptor in report["replicas"]["preemptors"] for victim in preemptor["victims"]]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(
     ("replicas", "verdict", "names"), [(2, "yes", []), (3, "yes", ["ledger"]), (5, "unknown", ["ledger"])]
@@ -57,7 +56,6 @@ def test_later_replicas_count(kind, replicas, verdict, names):
     assert (report["outcome"], report["victims"]) == ("Scheduled", [])  # these keys are about the first pod
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("others", [[], [m.deployment("web", 2, m.pod_spec(10))]], ids=["alone", "several"])
 @pytest.mark.parametrize("option", ["", "-q", "-o wide", "-o yaml", "-o markdown", "-o html", "-q -o json"])
 def test_every_format_names_the_victim(option, others):
@@ -135,7 +133,6 @@ def test_roles_of_one_pod_each_are_scheduled_together(command):
     assert cli.ask(f"{command} --strict-caveats", [*CLUSTER, m.node("a2")], [job]).exit_code == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 @pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (3, "unknown")])
 def test_members_beyond_the_minimum_of_a_gang_count(command, replicas, verdict):
@@ -148,7 +145,6 @@ def test_members_beyond_the_minimum_of_a_gang_count(command, replicas, verdict):
     assert result.report["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 def test_extenders_decide_about_all_replicas(command):
     with closing(Server()) as server:

@@ -27,7 +27,6 @@ def update(kind, quota, *other_objects):
     }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate"])
 @pytest.mark.parametrize("quota", ["1500m", "1499m"])
 @pytest.mark.parametrize("kind", WORKLOADS)

@@ -19,7 +19,6 @@ _CLUSTER = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("policies", "pods", "told"),
     [

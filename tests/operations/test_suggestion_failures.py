@@ -36,7 +36,6 @@ def without_suggestions(text):
     return json.loads(text, object_hook=lambda fields: fields | from_search)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.filterwarnings("default::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):
@@ -95,7 +94,6 @@ def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
     assert result.report["fixes"] == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.filterwarnings("ignore::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("name", causes.CASES)
 def test_error_in_any_part_of_the_search_keeps_the_verdict_for_every_cause(name, in_tmp_path):

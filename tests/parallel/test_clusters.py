@@ -138,7 +138,6 @@ def test_dask_needs_no_shared_folder_and_survives_a_killed_worker(run_sweep, sta
         list(results)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("backend", [Backend.DASK, pytest.param(Backend.RAY, marks=RAY)])
 def test_local_cluster_listens_on_loopback(backend):
     results = parallel_map(max, 2, [3], Workers(1, backend))

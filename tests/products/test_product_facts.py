@@ -50,7 +50,6 @@ def test_every_row_has_a_source():
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 def test_gke_needs_a_quota_for_system_priorities(run_on, question):
     release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]
@@ -66,7 +65,6 @@ def with_container(**fields):
     return {"containers": [SPEC["containers"][0] | fields]}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", ["explain", "gate"])
 @pytest.mark.parametrize(
     ("spec", "code"),
@@ -91,7 +89,6 @@ def service_lb():
     return [daemon_set, *(running(daemon_set, f"svclb-edge-{node}", spec, node) for node in ("a1", "a2"))]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "services", "is_taken"),
     [
@@ -120,7 +117,6 @@ def postgres(*nodes):
     return [*pods, budget("pg-primary", labels[0])]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", DRAINS)
 def test_postgres_primary_switches_over_only_if_it_has_a_replica(run_on, question):
     assert outcome(run_on, question, [*BASE, *postgres("a1", "a2")]) == YES
@@ -150,7 +146,6 @@ def test_new_postgres_cluster_gets_its_pdbs(run_on, spec, code):
 ON_A1 = {"weight": 100, "preference": {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["a1"]}]}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("question", DRAINS)
 def test_longhorn_lifts_its_pdb_and_its_pod_needs_no_other_node(run_on, question):
     labels = {"longhorn.io/component": "instance-manager"}
@@ -176,7 +171,6 @@ LIMITED = m.manifest(
 )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "annotations", "other", "code"),
     [
@@ -223,7 +217,6 @@ def gateway(class_name):
     )
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "placed", "code"),
     [
@@ -260,7 +253,6 @@ def test_aks_surges_by_a_tenth(platform, count, surge):
     assert [pool.max_surge for pool in upgrade_pools(nodes, platform, UpgradeSettings())] == [surge]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["drain", "simulate --drain"])
 @pytest.mark.parametrize(("has_user", "expected"), [(False, (1, {"pdb-not-lifted"})), (True, (2, {"pdb-lifted"}))])
 def test_pdb_that_outlasts_a_drain_blocks_it(run_on, question, has_user, expected):
@@ -278,7 +270,6 @@ def injecting_cluster(resources, selector):
     return [*BASE, webhook, *live_deployment("peer", pod_spec=injected), *live_deployment("plain")]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("resources", "selector", "release", "is_unknown"),
     [

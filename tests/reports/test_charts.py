@@ -229,7 +229,6 @@ def test_drain_tree_lists_pods_and_victims(report):
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("manifest", "options", "told"),
     [

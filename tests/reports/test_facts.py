@@ -48,7 +48,6 @@ def screen_of(case, *options):
     return cli.run(*case.arguments, "--no-fixes", *options).text
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
 def test_each_node_is_in_one_row_with_all_its_reasons(case):
     rows = [row for row in facts_of(case)["nodes"] if row["nodes"] != ["b2"]]
@@ -61,7 +60,6 @@ def test_each_node_is_in_one_row_with_all_its_reasons(case):
     assert ["1.5 allocatable" in str(row) for row in rows] == [False, False, True, False]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 @pytest.mark.parametrize("case", COMMANDS.values(), ids=COMMANDS)
 def test_every_format_has_what_the_node_has(case, output):

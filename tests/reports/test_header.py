@@ -33,7 +33,6 @@ REPORTS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("report", REPORTS.values(), ids=REPORTS)
 def test_every_report_header_shows_snapshot_age(cluster, report):
     made = report(cluster)

@@ -22,7 +22,6 @@ PLANS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("plan", PLANS)
 def test_lost_margins_are_never_cut(run, monkeypatch, plan):

@@ -53,13 +53,11 @@ def formats_with(run, cluster):
     return search
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("field", FIELDS)
 def test_only_json_keeps_a_rejected_secret(formats_with, field):
     assert formats_with(SECRET, mistaken(field, f"{SECRET}!")) == {"json"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "value", [f"a/'\"\\<é\x01]  {SECRET}\n{SECRET}", f"{SECRET} " * 40 + "x"], ids=["odd", "long"]
 )
@@ -98,7 +96,6 @@ def test_workload_keeps_a_name_that_is_rejected_elsewhere(formats_with):
     assert formats_with("oauth2-proxy", mistaken("choice", "oauth2-proxy", "oauth2-proxy")) == {*PUBLISHED, "json"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("output", ["markdown", "html"])
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 def test_other_commands_mask_too(run, cluster, command, output):

@@ -19,7 +19,6 @@ def database(name, *node_names):
     return running(m.stateful_set(name, len(node_names), m.pod_spec(100), zonal=True), *node_names)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "objects", "expected"),
     [
@@ -46,7 +45,6 @@ def test_workload_is_down_only_if_no_replica_keeps_running(command, objects, exp
     assert (" down" in text) is bool(expected)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 def test_complete_outage_leads_and_blames_the_volume(mode):
     cluster = [*nodes(), *database("kafka", "b1", "a1"), *database("orders", "a2")]

@@ -109,7 +109,6 @@ def test_rows_totals_and_data_of_a_shrink_agree(shrink, seed):
             assert (row["why not fewer"] == "no spare node today") is (pool in plan.safety.failing_pools)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "case",
     [

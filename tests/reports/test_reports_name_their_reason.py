@@ -68,7 +68,6 @@ def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
     assert " ".join(run(f"{command} -o table").stdout.split()).count("requests 3 cpu") == 1
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pod", "node_names", "codes"),
     [
@@ -86,7 +85,6 @@ def test_check_is_uncertain_about_workloads_that_it_cannot_evaluate(run, pod, no
     assert all(run(f"check --strict-caveats --allow-caveat {code}", cluster).exit_code == 0 for code in codes)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["simulate -f", "gate -f", "gate g.json -f", "explain", "preempt", "sweep w.json"])
 @pytest.mark.parametrize("field", ["runtimeClassName", "priorityClassName"])
 def test_rejected_pod_without_a_verdict_has_a_finding(run, command, field):
@@ -121,7 +119,6 @@ def test_list_has_the_findings_that_make_it_uncertain(run, fields):
     assert (report["verdict"] == "unknown") == bool(open_codes(report)) == bool(fields)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["check", "drain a1", "simulate --remove-node a1"])
 @pytest.mark.parametrize("field", ["default", "max"])
 def test_replacement_above_a_default_limit_names_the_limit_range(run, command, field):

@@ -39,7 +39,6 @@ def test_preemption_policy_is_quoted_only_in_the_event():
     assert screen("preempt --dry-run -o wide", cluster, [URGENT]).count("not eligible") == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_bare", [True, False])
 def test_gate_says_that_a_preempted_pod_is_lost(is_bare):
     victim = [s.pod("web", spec=m.pod_spec(3000))] if is_bare else app("web", "a1", cpu=3000)

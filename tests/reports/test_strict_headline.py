@@ -9,7 +9,6 @@ from tests.support.builders import node, pod
 from tests.support.own_formats import catalogue, scenario
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [

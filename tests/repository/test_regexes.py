@@ -13,7 +13,6 @@ def apply_to_repetitive_text(pattern, searched, length):
         call()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("pattern", "searched"), PATTERNS)
 def test_pattern_is_not_cubic(pattern, searched):
     """Cubic or exponential backtracking would need over 10^12 steps, so the watchdog would fail the test."""

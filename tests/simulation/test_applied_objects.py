@@ -16,7 +16,6 @@ PENDING = {"status": {"phase": "Pending"}}
 AVAILABLE = {"status": {"phase": "Available"}}
 
 
-@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 @pytest.mark.parametrize(
     ("cluster", "applied", "code"),
@@ -55,7 +54,6 @@ def test_new_no_execute_taint_evicts_pods(ask, option, effect, code):
     assert ask(f"simulate -c c.json {option} m.json", c=[*SMALL, replica("w", "a")], m=tainted)[0] == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("key", "code"), [("ToBeDeletedByClusterAutoscaler", 0), ("karpenter.sh/disrupted", 0), ("dedicated", 1)]
 )
@@ -127,7 +125,6 @@ def test_scale_up_reports_an_ordinal_that_is_still_terminating(ask):
     assert "to finish terminating" in str(report)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize(
     ("of_volume", "of_claim", "code"),

@@ -14,7 +14,6 @@ def pdb_that_allows_one(name):
     return m.pdb(name, maxUnavailable=1) | {"status": status}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("option", ["-f", "--patch", "--strategic-patch"])
 @pytest.mark.parametrize(("protected", "victims_node"), [("web", "b1"), ("api", "a1")])
 def test_preemption_spares_the_pods_of_a_pdb_that_a_change_tightens(option, protected, victims_node):

@@ -65,7 +65,6 @@ def test_pods_of_similar_age_are_ranked_by_seed_and_then_by_uid():
     assert order(now=now, rank=lambda name: name == "old") == ["young", "twin", "old"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "code"), [(2100, 1), (2700, 0)])
 def test_old_revision_grows_first_if_replicas_and_template_change_together(ask, cpu, code):
     cluster = [*nodes(a1=cpu, b1=cpu), web(2, strategy=STRICT_SURGE), *revision(web(2), 1, ["a1", "b1"])]
@@ -109,7 +108,6 @@ def test_scaling_during_a_rollout_grows_every_revision(ask, arguments, release, 
     assert Counter(pod["name"].split("-")[1] for pod in report["pods"]) == added
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("tag", "code"), [(1, 0), (2, 1), (3, 1)])
 def test_paused_deployment_drops_other_revisions_once_the_applied_one_is_complete(ask, tag, code):
     too_big = web(1, 9000, 2, paused=True)
@@ -125,7 +123,6 @@ def test_quota_that_rejects_pods_for_whole_steps_is_an_unknown(ask, max_pods, ex
     assert (code, caveats(report) & {"quota-backoff"}) == (0, expected)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("max_pods", "grace", "expected"),
     [(3, 120, True), (2, 120, True), (4, 120, False), (3, 30, False)],
@@ -196,7 +193,6 @@ def test_unready_replica_below_the_partition_counts_toward_max_unavailable(ask, 
     assert ask(f"{SIMULATE} --kubernetes-version {version}", c=cluster, r=[db(3, tag=2, **fields)])[0] == code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("policy", "unready", "code"),
     [("OrderedReady", [0], 1), ("OrderedReady", [1, 2], 1), ("OrderedReady", [2], 0), ("Parallel", [0], 0)],
@@ -270,7 +266,6 @@ def job_spec(**fields):
     return {"template": {"metadata": {"labels": {}}, "spec": m.pod_spec(1500, restartPolicy="Never")}, **fields}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("policy", "code"), [("Forbid", 0), ("Replace", 0), ("Allow", 1)])
 def test_cron_job_runs_overlap_only_if_allowed(ask, policy, code):
     spec = {"schedule": "* * * * *", "concurrencyPolicy": policy, "jobTemplate": {"spec": job_spec()}}

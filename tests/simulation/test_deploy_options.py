@@ -51,13 +51,11 @@ def test_helm_deletes_a_succeeded_hook_when_its_phase_ends(ask, policy, expected
     assert ask(STRICT, cluster=WITH_DISK, chart=[claim, deployment("db", 1, volumes=VOLUMES)])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("events", "expected"), [("pre-install,test", 1), ("pre-install,crd-install", 0)])
 def test_helm_skips_a_hook_with_an_invalid_event(ask, events, expected):
     assert ask(STRICT, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "expected"), [("shop", 0), ("other", 1)])
 def test_new_workload_in_an_installed_release_runs_no_install_hook(ask, release, expected):
     cluster = with_live(RUNNING, annotated, {"meta.helm.sh/release-name": "shop"})
@@ -71,7 +69,6 @@ def test_changed_hook_is_rejected_unless_its_previous_run_is_deleted(ask, policy
     assert caveats(ask(SIMULATE, cluster=[*CLUSTER, job("1") | COMPLETE], chart=[changed])[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("idle", [with_spec(job("1"), suspend=True), with_spec(deployment("a", 1), paused=True)])
 @pytest.mark.parametrize(("number", "expected"), [(-1, ["wave-deadlock"]), (0, []), (1, [])])
 def test_suspended_object_holds_back_later_waves(ask, idle, number, expected):
@@ -111,7 +108,6 @@ def test_force_with_server_side_apply_depends_on_the_version(ask, force, expecte
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("mark", [annotated, labeled])
 @pytest.mark.parametrize(
     ("option", "value", "expected"), [("reconcile", "disabled", 1), ("ssa", "Ignore", 1), ("ssa", "IfNotPresent", 0)]
@@ -121,7 +117,6 @@ def test_flux_skips_an_object_for_its_live_metadata(ask, mark, option, value, ex
     assert ask(SIMULATE, cluster=cluster, chart=[deployment("old", 1), web()])[0] == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("mark", "entries", "expected"),
     [
@@ -158,7 +153,6 @@ def kustomization(name, *dependencies, **spec):
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [

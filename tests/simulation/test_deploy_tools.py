@@ -34,7 +34,6 @@ from tests.support.releases import (
 )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", [dict, as_pod])
 @pytest.mark.parametrize(
     ("events", "expected"),
@@ -98,7 +97,6 @@ def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
     assert (code, [finding["workload"] for finding in findings]) == (1, ["Deployment/big"])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("mode", "number", "expected"),
     [("WaitForFirstConsumer", -1, 1), ("WaitForFirstConsumer", 0, 0), ("Immediate", -1, 0), ("Immediate", 1, 1)],
@@ -150,7 +148,6 @@ def prune(ask):
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("annotations", "expected"),
     [
@@ -191,7 +188,6 @@ def test_pre_hook_runs_before_pruning(prune, events, expected):
     assert prune([deployment("old", 3)], chart)[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("legacy", (1, True))])
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("legacy", "shop")]
@@ -206,7 +202,6 @@ FORCE = {f"{FLUX}force": "enabled"}
 REPLACE = {f"{ARGO}sync-options": "Replace=true,Force=true"}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "annotations", [FORCE, REPLACE, {f"{ARGO}sync-options": "Force=true"}, {f"{ARGO}hook": "Sync"}]
 )
@@ -224,7 +219,6 @@ def test_changed_job_is_otherwise_rejected_and_must_fit_if_that_is_allowed(ask, 
     assert ask(f"{SIMULATE} --allow-caveat apply-rejected")[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("annotations", "expected"), [(FORCE, 0), (REPLACE, 1)])
 def test_unchanged_job_runs_again_only_if_it_is_always_replaced(ask, annotations, expected):
     cluster = [*CLUSTER, job("9") | COMPLETE]
@@ -254,7 +248,6 @@ APPLICATION = ("argoproj.io/v1alpha1", "Application")
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [

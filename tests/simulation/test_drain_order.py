@@ -49,7 +49,6 @@ def test_stateful_set_pod_on_an_unreachable_node_is_not_replaced(ask):
     assert placements(ask, "old", [lost, node("a", "z2"), stateful("db-0", "old")]) == (1, {"db-0": None})
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("change", "priorities"),
     [
@@ -71,7 +70,6 @@ def test_scale_delete_or_priority_after_a_drain_affects_replacements(ask, change
     assert {p["name"]: p["detail"]["pod"]["priority"] for p in report["pods"]} == priorities
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
 def test_rollout_during_a_drain_does_not_restart_the_grace_period(ask, kind):
     old = workload(kind, "web", 2)

@@ -11,7 +11,6 @@ from tests.support.cases import parsed
 from tests.support.running_workloads import running
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_waiting", [False, True])
 def test_pod_of_a_new_node_does_not_block_a_rollout(is_waiting):
     agent = m.workload("DaemonSet", "agent", m.pod_spec(10))

@@ -86,7 +86,6 @@ def test_pvc_is_provisioned_unless_it_is_stated_to_be_pending(phase, is_blocked)
     assert bool(report_from_yaml("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["blocked"]) == is_blocked
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("nodes", "replicas", "verdict"),
     [
@@ -102,7 +101,6 @@ def test_anti_affinity_never_passes_for_lack_of_a_hostname_label(nodes, replicas
     )
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "gate"])
 @pytest.mark.parametrize(
     ("nodes", "spec", "path"),
@@ -138,7 +136,6 @@ def test_export_without_node_resources_gets_no_answer(running):
     assert cli.run("snapshot", "info", path, "-ojson").passed
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*HEADLINE_COMMANDS, "check"])
 @pytest.mark.parametrize(("replicas", "verdict"), [(2, "yes"), (10, "no")])
 def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
@@ -172,7 +169,6 @@ def test_pods_that_cannot_be_supplied_make_the_answer_unknown(command, objects):
     assert (report["verdict"], "workload-pods-missing" in codes(report)) == ("unknown", True)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize(
     "objects",
@@ -201,7 +197,6 @@ def test_exported_objects_stay_as_they_are():
     assert Cluster.load(path).objects == load([path]).objects
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("form", ["yaml", "json", "list"])
 @pytest.mark.parametrize(
     "fields", [{"spec": {"taint": []}}, {"status": {"capacity": SIZE, "alocatable": SIZE}}, {"labels": {"a": "b"}}]
@@ -218,7 +213,6 @@ def test_misspelled_field_makes_the_answer_unknown(form, fields):
     assert result(exported(node() | fields)) == ("yes", False)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 def test_namespace_that_an_affinity_selects_is_named_if_it_is_missing(command):
     by_name = {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}}
@@ -245,7 +239,6 @@ def test_victim_needs_a_known_priority(classes, verdict):
     assert report_from_yaml("preempt", cluster, new_pod(priorityClassName="high"))["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["capacity --target 9 --shape type.yaml", "plan --catalogue types.yaml"])
 @pytest.mark.parametrize(("template", "is_named"), [(node("b"), True), (m.node("b"), False)])
 def test_node_type_without_a_pod_limit_is_named(command, template, is_named):

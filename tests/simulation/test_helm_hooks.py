@@ -7,7 +7,6 @@ from tests.support.own_formats import catalogue, caveats, scenario
 from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook, scheduled, web
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
@@ -19,7 +18,6 @@ def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", **files)[0] == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])
 @pytest.mark.parametrize("form", [dict, as_pod])
 def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, form):
@@ -29,7 +27,6 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
     assert report["load"][0]["after"]["requested"] == 3000
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
@@ -59,7 +56,6 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     assert ask("gate gate.json -f chart.json -c cluster.json", gate=gate)[0] == 1
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
@@ -117,7 +113,6 @@ def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
     assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[helm_hook("test", "9")])[0] == 1
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)])
 def test_hooks_in_a_replay_are_a_caveat(ask, events, has_caveat):
     report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[helm_hook(events), web()])[1]

@@ -23,7 +23,6 @@ def cluster():
     return [m.node("a1"), *workloads.values(), *pods]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("is_owned", [True, False])
 @pytest.mark.parametrize(("replicas", "cpu", "fits"), [(2, 1500, False), (1, 3000, False), (1, 2500, True)])
 def test_other_workloads_of_the_operator_keep_their_pods(is_owned, replicas, cpu, fits):

@@ -127,7 +127,6 @@ COMMANDS = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("controller", "code"),
@@ -177,7 +176,6 @@ def test_hook_acts_on_both_sides_of_a_comparison(answer, register, controller, p
     assert repr(answer("compare pod.json --to-version 1.36")).count("'placed': 1") == placed
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("controller", [Holds, Refuses])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity", "gate release.json -f"])
@@ -278,7 +276,6 @@ def test_held_pod_is_released_when_another_is_deleted(answer, register):
 GANG = Path(__file__).parents[2] / "fixtures" / "gang"
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("controller", "passes"), [(Holds, False), (Refuses, False), (Releases, True)])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity"])
 def test_hook_acts_on_the_members_of_a_pod_group(register, controller, passes, command):
@@ -288,7 +285,6 @@ def test_hook_acts_on_the_members_of_a_pod_group(register, controller, passes, c
     assert (result.passed, "ClusterQueue/team-a" in result.stdout) == (passes, not passes)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("controller", "code"), [(Holds, 1), (Refuses, 1), (Releases, 0)])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 def test_autoscaler_adds_a_node_only_for_a_released_pod(answer, register, controller, code, command):

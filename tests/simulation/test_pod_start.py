@@ -15,7 +15,6 @@ def cluster(**fields):
     return [*s.BASE, s.LIVE, s.LIVE_RS, s.pod("web-1", s.LIVE_RS, **fields)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("waiting", ["ImagePullBackOff", "CrashLoopBackOff"])
 @pytest.mark.parametrize(("manifest", "verdict"), [(SAME, "no"), (CORRECTED, "yes"), (s.OTHER, "yes")])
 def test_failing_pod_fails_only_the_release_of_its_own_template(ask, waiting, manifest, verdict):

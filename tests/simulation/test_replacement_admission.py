@@ -67,7 +67,6 @@ def test_request_of_a_template_or_a_webhook_stays(template, request_):
     assert verdict(cluster, [limit_range("1")]) == "no"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("settings", "added"),
     [
@@ -81,7 +80,6 @@ def test_replacement_follows_its_runtime_class(settings, added):
     assert verdict([*stuck(template, template), runtime_class()], [runtime_class(**settings)]) == "no"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("amount", "expected"), [("1", "yes"), ("6", "no")])
 def test_daemon_set_pod_comes_from_the_new_template(amount, expected):
     on_delete = {"updateStrategy": {"type": "OnDelete"}}
@@ -110,7 +108,6 @@ def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
     assert verdict([*cluster, m.node("a2")], fix, "--delete shop/pod/web-1-x") == "yes"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("resources", "fix"), [({}, []), ({}, [limit_range("1")]), (cpu("5"), [])])
 def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
     owner, pod = stuck(spec(resources), spec(cpu("5")))
@@ -148,7 +145,6 @@ def defaulted_cluster(template, limit_ranges):
 ELSEWHERE = limit_range("1", "default") | {"metadata": {"name": "defaults", "namespace": "other"}}
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("conversion", [None, [], ["--redact", "names"]], ids=["list", "snapshot", "redacted"])
 @pytest.mark.parametrize(
     ("template", "limit_ranges", "expected"),

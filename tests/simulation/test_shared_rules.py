@@ -10,7 +10,6 @@ RUNNING = [*NODES, replica("w1", "a", cpu="1", labels=WEB), replica("w2", "b", c
 ZEROS = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("budget", "blocks"),
     [
@@ -66,7 +65,6 @@ def test_drain_of_an_unreachable_node_waits_unless_skipped(ask, seconds, warned)
     assert ("drain-stuck-terminating" in caveats(ask(command, c=RUNNING)[1])) == warned
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["drain a", "simulate --remove-node a", "gate g.json", "plan --shrink"])
 @pytest.mark.parametrize(("pods", "code"), [("2", 0), ("1", 1)])
 def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
@@ -74,7 +72,6 @@ def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
     assert ask(f"{command} -c c.json", c=[*RUNNING, quota], g=scenario({"survives": {"nodes": 1}}))[0] == code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"])
 def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command):
     files = {
@@ -88,7 +85,6 @@ def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command
     assert ask(f"{command} -c c.json --ignore-pending", m=pod("new", cpu="99"))[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("scope", "failed"), [("manifests", 0), ("all", 3)])
 def test_nodes_needed_and_cost_checks_use_the_schedulable_scope(ask, scope, failed):
     purchases = {
@@ -131,7 +127,6 @@ def default_class(mode):
     return data
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 @pytest.mark.parametrize("mode", ["Immediate", "WaitForFirstConsumer"])
 @pytest.mark.parametrize("volume", [USES_CLAIM, {"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}])
@@ -140,7 +135,6 @@ def test_new_pvc_gets_the_default_storage_class(ask, command, mode, volume):
     assert ask(f"{command} m.json -c c.json", c=[*NODES, default_class(mode)], m=release)[0] == 0
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 def test_reapplied_pvc_keeps_its_zone(ask, command):
     zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["z1"]}
@@ -157,7 +151,6 @@ def test_reapplied_pvc_keeps_its_zone(ask, command):
     assert ask(f"{command} m.json -c c.json", c=[*NODES, *storage, pod("full", "a", cpu="4")])[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("running", "code"),
     [

@@ -43,7 +43,6 @@ def weights(*values):
     return {"steps": [step for value in values for step in ({"setWeight": value}, {"pause": {}})]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("strategy", "replicas", "peak"),
     [
@@ -117,7 +116,6 @@ def test_pruned_rollout_frees_its_pods(ask):
     assert ask("gate -c cluster.json -f chart.json --base base.json")[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("version", "peak"), [("1", 6), ("2", 12)])
 def test_autoscaler_sizes_both_revisions(ask, version, peak):
     spec = {"scaleTargetRef": {key: OWNER[key] for key in ("apiVersion", "kind", "name")}, "maxReplicas": 6}

@@ -45,7 +45,6 @@ def daemon_set(node):
     return web, [web, running(web, "web-a", OLD, "a1", old), running(web, "web-b", NEW, node, new)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("build", [deployment, stateful_set, partitioned, daemon_set])
 @pytest.mark.parametrize(("cpu", "ready", "placed"), [(2000, True, 0), (4000, True, 1), (4000, False, 0)])
 def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, placed):
@@ -63,7 +62,6 @@ def test_pending_surge_pod_is_not_deleted_as_surplus(ask):
     assert (code, report["pending"][0]["pods"]) == (1, ["shop/web-v2-a"])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("build", [deployment, stateful_set])
 @pytest.mark.parametrize(("cpu", "stuck"), [(4000, True), (8000, False)])
 def test_unfinished_rollout_that_would_get_stuck_is_a_caveat(ask, build, cpu, stuck):
@@ -83,7 +81,6 @@ def test_raised_quota_is_a_caveat_if_the_unblocked_pods_do_not_fit(ask, limit, s
     assert ("workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])) == stuck
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
 @pytest.mark.parametrize("change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"])
 def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, change):

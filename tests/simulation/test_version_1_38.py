@@ -45,7 +45,6 @@ def test_preempt_evaluates_a_deferred_resize(ask, resizing, name):
     assert (report["outcome"], report["resize"]) == ("Preempts", True)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flags", [(), ("--redact", "names")])
 @pytest.mark.parametrize(("evaluated", "preempts"), [(1, True), (2, False)])
 def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, flags, evaluated, preempts):
@@ -57,7 +56,6 @@ def test_snapshot_keeps_whether_a_deferred_resize_was_evaluated(ask, resizing, f
     assert ["resize-preempts" in caveats(report) for report in (plain, saved)] == [preempts] * 2
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("strategy", "code"), [("RollingUpdate", 1), ("Recreate", 0)])
 def test_stateful_set_recreate_strategy_deletes_all_replicas_first(ask, strategy, code):
     apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"old": "yes"}}}
@@ -78,7 +76,6 @@ DEVICE_CLASS = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "manifest", "flags"),
     [
@@ -117,7 +114,6 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
     assert [caveat["mayChangeAnswer"] for caveat in caveats] == counts
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("source", ["c.json", "s.json"])
 @pytest.mark.parametrize("command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"])
 def test_every_command_reports_a_kubelet_version_mismatch(ask, command, source):

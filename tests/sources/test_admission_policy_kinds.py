@@ -15,7 +15,6 @@ from tests.support.manifests import manifest
 EXPRESSION = {"expression": "object.metadata.name != 'acme'"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "field", "entry"),
     [

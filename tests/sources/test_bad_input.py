@@ -201,7 +201,6 @@ def printed(paths: list[str]) -> list[str]:
     return [f"{p} [{p.hint}]" if p.hint else str(p) for p in problems]
 
 
-@pytest.mark.slow(keep=32)
 @pytest.mark.parametrize(("text", "expected"), [pytest.param(t, e, id=name) for name, t, e in CASES])
 def test_invalid_file_gives_exact_error_with_line_number(tmp_path, monkeypatch, text, expected):
     monkeypatch.chdir(tmp_path)

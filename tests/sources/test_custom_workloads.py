@@ -135,7 +135,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(("release", "count"), CASES)
 def test_pods_are_derived_from_known_custom_resources(simulated, release, count):
     report = simulated(release)
@@ -375,7 +374,6 @@ def test_invalid_custom_resource_error_names_the_field(run, simulated, tmp_path,
     assert message in result.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("api_version", "kind", "counts"),
     [

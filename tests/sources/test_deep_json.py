@@ -10,7 +10,6 @@ from tests.support import manifests as m
 from tests.support.cases import web
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("manifest", [web(extra="NESTED"), web(extra="NESTED", tolerations=None)])
 @pytest.mark.parametrize(("depth", "is_rejected"), [(240, False), (700, True)])
 def test_manifest_has_the_depth_limit_of_yaml(manifest, depth, is_rejected, in_tmp_path):

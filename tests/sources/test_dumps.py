@@ -20,7 +20,6 @@ OLD_BUNDLE = {
 }
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("compression", [None, "", "gz", "bz2", "xz"])
 @pytest.mark.parametrize(
     ("files", "is_partial"),

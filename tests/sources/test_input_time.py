@@ -60,7 +60,6 @@ def test_handwritten_input_has_no_time(objects):
     assert (cluster.session.cluster.looked_at, cluster.records.time.is_known) == (None, False)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("overdue_minutes", "passed"), [(-1, True), (20, False)])
 def test_drain_waits_for_a_pod_within_its_grace_period(overdue_minutes, passed):
     web = s.deployment("web", spec=m.pod_spec(3000))

@@ -38,7 +38,6 @@ def test_document_with_other_line_breaks_than_its_file_is_read(line_break, comme
     assert names(written(NODE + comment + f"\n{POD}".replace("\n", line_break) + "\n")) == ["n1", "a"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("line_break", BREAKS)
 def test_large_list_is_read(line_break):
     text = "# nodes\n" + yaml.safe_dump(list_of(*(node(f"n{i}") for i in range(700))))

@@ -119,7 +119,6 @@ def test_every_supported_old_api_version_is_converted(tmp_path, version, kind):
     assert (result.api_version, result.name) == (OLDER_VERSIONS[version, kind].current_version, "x")
 
 
-@pytest.mark.slow(keep=26)
 @pytest.mark.parametrize("spec", [None, [], "text", {"template": []}, {"devices": [1]}, {"selector": 3}])
 @pytest.mark.parametrize(("version", "kind"), OLDER_VERSIONS, ids=" ".join)
 def test_conversion_tolerates_malformed_spec(version, kind, spec):

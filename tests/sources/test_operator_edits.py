@@ -137,7 +137,6 @@ def apply(name, release, route, *, expands=False):
     return gate([*cluster, old] if route == "live" else cluster, release)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("route", ["base", "pods"])
 @pytest.mark.parametrize(
     ("name", "path", "value", "code"),
@@ -188,7 +187,6 @@ def test_edit_that_pods_show(name, path, value, code, route):
     assert apply(name, [edited(name, path, value)], route).exit_code == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["base", "live"])
 @pytest.mark.parametrize("name", RESOURCES)
 def test_unknown_field_is_named_without_its_value(name, route):
@@ -197,14 +195,12 @@ def test_unknown_field_is_named_without_its_value(name, route):
     assert apply(name, [RESOURCES[name][0]], route).exit_code == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", RESOURCES)
 def test_unchanged_resource_restarts_nothing(name):
     resource, objects = RESOURCES[name]
     assert totals(cli.ask_json("simulate", [*nodes("13Gi"), *objects], [resource]).report)[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["base", "pods"])
 @pytest.mark.parametrize(
     ("name", "path"),
@@ -253,7 +249,6 @@ def test_release_must_keep_a_mounted_secret(name, path, value):
     ]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "context", "code"),
     [
@@ -324,7 +319,6 @@ def gate_edit(objects, old, new, route="base"):
     return gate([*nodes("13Gi", 3), *objects], new, *flags, base=old)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("route", "strategy", "replicas", "change", "code"),
     [
@@ -355,7 +349,6 @@ def annotated(resource, annotations):
     return resource
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("route", ["base", "pods"])
 @pytest.mark.parametrize(
     ("name", "annotations", "spec", "path", "value"),

@@ -6,7 +6,7 @@ from tests.support import cli
 from tests.support.builders import HOST, ZONE, node, pod
 from tests.support.custom_resources import custom, totals
 
-pytestmark = [pytest.mark.slow(keep=1), pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 CLUSTER = [node("n0", "z0"), node("n1", "z1"), pod("dns", "n0")]
 ES = "elasticsearch.k8s.elastic.co"
 

@@ -28,7 +28,7 @@ from tests.support.operators import (
     strimzi,
 )
 
-pytestmark = [pytest.mark.slow(keep=1), pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 DISK = {"type": "persistent-claim", "size": "1Gi"}
 
 

@@ -122,7 +122,6 @@ SIZES = WITH_CLAIMS | {
 """A resource, its scheduled pods, and their requests in millicores and MiB."""
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", SIZES)
 def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     report = ask(SIMULATE, cluster=CLUSTER, release=SIZES[name][0])[1]
@@ -132,7 +131,6 @@ def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     }
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", WITH_CLAIMS)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "gate gate.json -f"])
 def test_generated_pvcs_need_a_storage_class(ask, name, command):
@@ -182,7 +180,6 @@ def test_unsimulated_custom_resource_field_is_a_caveat(ask, resource):
     assert "custom-fields-ignored" in caveats(ask(SIMULATE, cluster=CLUSTER, release=resource)[1])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate gate.json", "capacity", "plan --catalogue types.json"])
 def test_headline_mentions_uncounted_custom_resources(ask, command):
     release = [pod("web", cpu="9"), custom("example.com", "Fleet")]
@@ -208,7 +205,6 @@ def test_wrong_field_types_in_custom_resources_are_input_errors(name):
     assert rejected
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("resource", "owner", "label"),
     [

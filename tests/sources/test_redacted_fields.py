@@ -66,7 +66,6 @@ def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> A
             return 1
 
 
-@pytest.mark.slow(keep=13)
 @pytest.mark.parametrize("kind", STORED_KINDS, ids=lambda kind: kind.kind)
 def test_redaction_removes_every_private_string(kind):
     obj = filled(inspect.type_info(kind.type))
@@ -105,7 +104,6 @@ NAMES_THAT_STAY = {
 """New manifests refer to classes by name."""
 
 
-@pytest.mark.slow(keep=40)
 @pytest.mark.parametrize("type_", struct_types(), ids=lambda type_: type_.__name__)
 def test_every_field_has_an_explicit_redaction_policy(type_):
     """Opaque fields must be deliberate. Add any new field here or to one of the tables."""

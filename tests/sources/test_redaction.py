@@ -82,7 +82,6 @@ def test_redaction_does_not_change_scheduling_decisions(category, sample_size):
     assert compared >= (1 if category == "bigseq" else 5)  # bigseq has only a few large cases
 
 
-@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("category", CATEGORIES)
 def test_no_node_pod_or_pv_name_survives_redaction(category):
     for case in some_cases(category, 10):

@@ -41,7 +41,6 @@ NOTICES = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("notice", NOTICES)
 def test_concatenated_kubectl_outputs_with_warnings_are_read(notice):
     for first, second, newline in itertools.product(FORMATS, FORMATS, ["\n", "\r\n"]):

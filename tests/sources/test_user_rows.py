@@ -66,7 +66,6 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", EMPTY)
 def test_pointer_that_finds_nothing_is_named(name):
     report = EMPTY[name].report()
@@ -74,7 +73,6 @@ def test_pointer_that_finds_nothing_is_named(name):
     assert "/spec/typo" in str([each for each in report["findings"] if each["code"] == "custom-fields-ignored"])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", HEALTHY)
 def test_row_that_accounts_for_the_resource_passes(name):
     assert HEALTHY[name].run("--no-fixes").exit_code == 0

@@ -207,7 +207,6 @@ def outcome(path):
     return loaded.objects, places, loaded.skipped, loaded.headers
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_streaming_reader_gives_same_objects_errors_and_lines(layout, tmp_path, monkeypatch):
     rng = random.Random(layout)

@@ -71,7 +71,6 @@ def pods_of_app(pod, cluster):
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("made", "problem"),
     [

@@ -106,7 +106,6 @@ def test_patch_can_remove_a_misspelled_field_of_a_manifest():
     assert findings(LIVE, [strategic(template(nodeselector=None))], release) == {}
 
 
-@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("release", [(), LIVE[:1]], ids=["live", "manifest"])
 @pytest.mark.parametrize(
     ("changes", "expected"),
@@ -212,7 +211,6 @@ AT_MOST_ONE = rule("deployments", "object.spec.replicas < 2", "UPDATE")
 TWO = strategic({"spec": {"replicas": 2}})
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [
@@ -287,7 +285,6 @@ BLOCKED = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", BLOCKED)
 @pytest.mark.parametrize(("expression", "proofs"), [("true", {"passes"}), ("false", set()), (UNDECIDED, {"assumed"})])
 def test_fix_needs_admission(command, expression, proofs):
@@ -299,7 +296,6 @@ def test_fix_needs_admission(command, expression, proofs):
     assert bool(re.search("kubectl (patch|scale|set resources) deployment", json.dumps(report))) == bool(proofs)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(("exception", "is_offered"), [("false", False), ("true", True)])
 def test_fix_of_a_manifest_needs_admission(command, exception, is_offered):

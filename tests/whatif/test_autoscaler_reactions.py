@@ -28,7 +28,6 @@ def hpa(utilization=60, container=None, **fields):
     return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec, status=status)
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.parametrize(
     ("autoscaler", "cpu", "replicas"),
@@ -68,7 +67,6 @@ def test_vpa_that_is_switched_on_may_resize_running_pods(mode, cpu, verdict):
     assert report["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 @pytest.mark.parametrize(("utilization", "replicas", "verdict"), [(60, 12, "yes"), (90, 18, "no")])
 def test_only_the_new_revision_is_scaled_up(build, utilization, replicas, verdict):
@@ -107,7 +105,6 @@ def test_replicas_match_the_real_controller(version):
     assert {name: count for name, count in excess.items() if count} == {"app15": 1}
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("autoscaler", "cpu", "options", "is_unknown"),
     [
@@ -164,7 +161,6 @@ UPDATES = {
 }
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(("stored", "policy", "others", "new_pods", "verdict"), UPDATES.values(), ids=UPDATES)
 def test_updater_resizes_pods_only_if_the_input_proves_it(stored, policy, others, new_pods, verdict):
     applied = patched(stored, spec={"updatePolicy": {"updateMode": "Recreate", **policy}}, status=None)
@@ -190,7 +186,6 @@ def test_updater_acts_within_the_bounds_after_twelve_hours(cpu, hour, new_pods):
     assert len(case.report()["pods"]) == new_pods
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("options", ["", "--base base.json"])
 @pytest.mark.parametrize(("cpu", "verdict"), [("1500m", "yes"), ("9", "no")])
 def test_gate_answers_for_the_pods_that_its_vpa_evicts(options, cpu, verdict):
@@ -218,7 +213,6 @@ def test_right_sizing_does_not_rely_on_the_maximum_of_an_hpa(maximum, codes):
     assert open_findings(Case("simulate --right-size vpa", objects).report()) == codes
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "maximum", "weights"),
     [

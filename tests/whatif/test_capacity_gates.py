@@ -11,7 +11,7 @@ from tests.support.cluster_autoscaler import deployment, group, status
 from tests.support.input_files import write_files
 from tests.support.own_formats import scenario
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=2)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 TINY = app("tiny", "a", "b", cpu=10)
 IN_MAIN = {"nodeSelector": {"pool": "main"}}
@@ -41,7 +41,6 @@ def screen(case):
     return cli.run(*case.arguments, "--no-fixes").stdout
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("growth", "objects", "verdict"),
     [

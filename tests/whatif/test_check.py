@@ -85,7 +85,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -99,7 +98,6 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert {caveat.code for caveat in twin.cluster.caveats if caveat.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
@@ -248,7 +246,6 @@ def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     assert (first.proof, sum(change.entry["add-node"]["count"] for change in first.changes)) == ("passes", 4)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("fail_mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, TAINT, {}])
 def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mode):

@@ -68,7 +68,6 @@ def scaled_to_zero(pod):
     return [m.deployment("daily", 0, m.pod_spec(100, **pod)), scaler]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("idle", [lambda pod: [cron_job(pod=pod)], scaled_to_zero], ids=["CronJob", "KEDA"])
 @pytest.mark.parametrize(
     ("pod", "risks"),
@@ -111,7 +110,6 @@ def control_plane(*names):
     ]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("members", "survives", "verdict"),
     [
@@ -270,7 +268,6 @@ def test_workload_of_an_operator_without_pods_leaves_the_result_unknown(replicas
     assert weight(Case("check", objects).report(), "workload-pods-missing") == weights
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("members", "is_open"), [(["a1"], False), (["a1", "a2", "b1"], True)])
 def test_pin_to_one_of_several_control_plane_nodes_is_a_risk(members, is_open):
     pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})

@@ -25,7 +25,6 @@ def plan(*objects, flags="--keep a --keep b"):
     return Case(f"plan --shrink {flags}", [*NODES, *objects]).report()
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "is_needed"),
     [
@@ -54,7 +53,6 @@ def test_another_node_goes_instead():
     assert [node["name"] for node in report["nodes"]] == ["a", "b"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("source", "mount", "has_data"),
     [
@@ -111,7 +109,6 @@ def finished_run(pod):
     return [schedule, *owners, patched(last_pod, status={"phase": "Succeeded"})]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("objects", "hold"),
     [

@@ -88,7 +88,6 @@ def test_general_path_gives_the_same_report(command, cluster, general_path, seed
     assert case.run().report == report
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("max_pods", "options", "events"), [(200, "", []), (1, "", ["rollout", "zone-loss"]), (1, "--orders 2", [])]
 )

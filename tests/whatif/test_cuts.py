@@ -71,7 +71,6 @@ def report_of(question, sizes, options=""):
     return case.run().report if question == "sweep" else case.report()
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("question", [name for name in QUESTIONS if name != "replace-pool"])
 def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     """The small pod prefers the big node, and then leaves too little for the large pod."""
@@ -108,7 +107,6 @@ def test_every_tight_drain_is_repeated():
     assert unknown_codes(report) == {"order-dependent"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(12))
 @pytest.mark.parametrize("command", ["check", "check -l app=app0 --fail-on degraded", "drain n0"])
 def test_no_failure_becomes_a_plain_pass(command, seed, monkeypatch):

@@ -37,7 +37,6 @@ def files(expectations, **fields):
     return {"g": gate, "w": gate | VERSION | {"kind": "Sweep", "axes": [{"seeds": [1]}]}, "k": catalogue("b")}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["gate g.json", "sweep w.json", "plan --catalogue k.json", "plan --shrink"])
 @pytest.mark.parametrize(
     ("objects", "mode", "expected"),
@@ -91,7 +90,6 @@ def test_pods_not_replaced_after_a_node_failure_are_reported(ask, running, mode,
     assert exit_code == (lost and mode == "unreachable")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("tolerations", [[], FOREVER])
 def test_pods_on_a_failed_node_do_not_count_as_placed(ask, mode, tolerations):
@@ -131,7 +129,6 @@ def test_nodes_needed_follows_a_rollout_that_advances_one_pod_at_a_time(ask, at_
     assert ask("gate g.json -c c.json -f m.json", c=cluster, m=new, g=gate)[0] == code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", set()), ("6", {"kind-absent"})])
 @pytest.mark.parametrize(
     "check",

@@ -23,7 +23,6 @@ def small(name, count, **pod):
     return app(name, *"a" * count, cpu=10, pod=pod)
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize(
     ("argument", "objects", "added", "verdict"),
     [
@@ -193,7 +192,6 @@ def test_headline_states_the_change_since_a_snapshot(earlier_workloads, clause):
     assert f"(cpu), and total {clause}" in result.text
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("limits", "percent"), [([], 100), ([m.quota({"pods": "30"})], 50)])
 def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, percent):
     monkeypatch.setattr("kschedctl.whatif.growth.search._CYCLES_FOR_ORDERS", 1)

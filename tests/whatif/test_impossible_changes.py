@@ -17,7 +17,6 @@ CLUSTER = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("target", "code"), [("pod/w", 1), ("rs/web-abc", 1), ("deploy/web", 0)])
 def test_deleting_a_pod_or_replica_set_frees_no_capacity(ask, target, code):
     assert ask(f"simulate -c c.json -f m.json --delete {target}", c=CLUSTER, m=pod("p", cpu="3"))[0] == code

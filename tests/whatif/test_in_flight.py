@@ -159,7 +159,7 @@ def test_opportunistic_batching_is_noted_when_pods_reuse_scores(effects, gates, 
     assert all(note.startswith("2 pods reused the scores of an equivalent pod") for note in reported)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_in_flight_and_immediate_effects_agree_without_preemption(seed):
     rng = random.Random(seed)

@@ -95,7 +95,6 @@ def catalogue(tmp_path, *shapes: Data) -> str:
 SMALL = {"name": "small", "like": "n1", "pricePerHour": 0.5, "zones": ["a", "b"]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("at_most", "passed"), [(1.5, True), (1.49, False)])
 def test_cost_check_passes_only_within_the_hourly_limit(tmp_path, at_most, passed):
     check = check_cost(CostExpectation(catalogue(tmp_path, SMALL), at_most), basis(WEB))

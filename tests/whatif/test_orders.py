@@ -61,7 +61,6 @@ def test_priority_does_not_protect_a_pod_that_cannot_preempt(ask):
     assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=[urgent, SMALL])[1]) == {"order-dependent"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "expectations"),
     [
@@ -115,7 +114,6 @@ def database(zones):
     return [m.stateful_set("db", 1, m.pod_spec(100, affinity=affinity), zonal=True)]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("zones", ["ab", "ac", "bc"])
 def test_immediate_volume_is_tried_in_every_zone(ask, zones):
     _, report = ask("simulate -c c.json -f m.json", c=zonal_cluster("Immediate"), m=database(zones))
@@ -141,7 +139,6 @@ def test_volume_that_cannot_end_up_in_the_wrong_zone_passes(ask):
         assert unknown_codes(ask("simulate -c c.json -f m.json", c=cluster, m=database(zones))[1]) == set()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_size", "expected"), [(3, {"order-dependent"}), (9, set())])
 def test_cluster_autoscaler_may_draw_any_of_equal_groups(ask, max_size, expected):
     nodes = [m.node(zone, zone) for zone in "ab"]
@@ -165,7 +162,6 @@ def spread_over_zones(**fields):
     return [*(m.node(zone, zone) for zone in "abc"), *on_nodes(web, *"abc")]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("command", "chosen"),
     [

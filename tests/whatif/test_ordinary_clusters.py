@@ -10,7 +10,7 @@ from tests.support.check_clusters import app, hpa, nodes, running
 from tests.support.cluster_autoscaler import group, status
 from tests.support.input_files import write_list
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 NODES = [m.node(name) for name in "ab"]
 WEB = app("web", "a", "b", cpu=1000)

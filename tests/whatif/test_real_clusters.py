@@ -78,7 +78,6 @@ def simulated_results(tasks: Sequence[TrackedPod], at_end: Session) -> Ends:
     return result
 
 
-@pytest.mark.slow(keep=12)
 @pytest.mark.corpus(["path", "version"], recordings)
 def test_releases_and_drains_match_recordings_from_real_clusters(path, version):
     real = json.loads((path / "real.json").read_text())

@@ -150,7 +150,6 @@ def test_every_command_gives_the_same_verdict(name, command):
     assert "all-replicas-lost" not in {finding["code"] for finding in report["findings"]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "codes"), [(800, set()), (900, {"allocatable-estimated"})])
 def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
     gate = scenario({"survives": {"nodes": 1}})
@@ -218,7 +217,6 @@ def test_plan_prefers_a_firm_result_to_a_cheaper_one():
     assert (report["verdict"], counts(report)) == ("yes", [("nominal", 4)])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("options", "limit", "verdict"), [("--max-cost 0.4", 4, "yes"), ("--max-cost 0.3", 4, "no"), ("", 3, "no")]
 )
@@ -256,7 +254,6 @@ def ec2_type(name, cpu, gib, interfaces, addresses):
     }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("old_limit", "verdict"), [(58, "no"), (110, "yes")])
 def test_pod_limit_of_an_ec2_type_applies_unless_the_old_nodes_exceed_theirs(old_limit, verdict):
     types = {"InstanceTypes": [ec2_type("medium", 4, 16, 4, 15), ec2_type("few", 8, 32, 2, 2)]}

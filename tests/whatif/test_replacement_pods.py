@@ -31,7 +31,6 @@ def ended(objects, victims=("victim",)):
     return {made.name: made.spec.node_name for made in simulator.api_state.pods}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "name"),
     [

@@ -85,7 +85,6 @@ def default_limit(cpu):
     return m.manifest("v1", "LimitRange", "defaults", m.NAMESPACE, spec=spec)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", SHRINK])
 @pytest.mark.parametrize(
     ("limit", "others", "verdict"),
@@ -125,7 +124,6 @@ def test_skipped_entries_are_listed(entry, expected):
     assert (remarks(report), requested_cpu(report)) == ([expected], 2500)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("entry", "expected"),
     [
@@ -200,7 +198,6 @@ def test_higher_memory_can_take_the_saving():
     assert (both["nodes"], both["limitingResource"]) == (4, "memory")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("cpu", [2100, 1000], ids=["this rollout", "the next rollout"])
 def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     web = app("web", "a1", cpu=cpu, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
@@ -220,7 +217,6 @@ def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     assert len(case(SHRINK, [*jobs, *app("web", "a1")], *scans).report()["nodes"]) == removed
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("resized", "findings"), [("db", ["right-size-placement"]), ("web", [])])
 def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findings):
     objects = [*app("web", "a2"), *app("db", "a1"), m.pdb("db", maxUnavailable=0), vpa(resized, "300m")]
@@ -228,7 +224,6 @@ def test_plan_is_uncertain_if_a_pod_that_cannot_be_evicted_moves(resized, findin
     assert open_findings(case(SHRINK, objects).report()) == findings
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "findings"), [(1, ["hpa-load-unknown"]), (2.2, []), ("?", [])])
 def test_hpa_that_only_krr_lists_makes_a_cut_unknown(cpu, findings):
     fields = {"hpa": {"target_cpu_utilization_percentage": 60.0}, "allocations": {"requests": {"cpu": 2.1}}}

@@ -70,7 +70,6 @@ def test_simulation_that_never_reads_its_order_is_the_same_in_every_order(sample
     assert unread_count
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("kind", "tie_break", "is_repeated"),
     [("Pod", TieBreak.FIRST, False), ("Pod", TieBreak.UPSTREAM, True), ("Deployment", TieBreak.FIRST, True)],

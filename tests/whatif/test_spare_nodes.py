@@ -210,7 +210,6 @@ def test_easy_failures_are_not_simulated():
         assert not list(FailureTolerance(nodes=1).fatal_failures(simulator))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("node_count", [2, 12])
 def test_pods_of_a_deleted_node_are_left_to_the_simulation(node_count, in_tmp_path, monkeypatch):
     cluster = [m.node(f"n{i}") for i in range(node_count)]

@@ -79,7 +79,6 @@ def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     assert pools == [("db", "eks", 1), ("spot", "generic", 1), ("web", "eks", 2)]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("zone", "abc")
 @pytest.mark.parametrize(("platform", "code", "surge"), [("aks", 1, 3), ("eks", 0, 3), ("gke", 0, 1)])
 def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, surge):
@@ -204,7 +203,6 @@ def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
         ask(f"drain a1 {flags} -c c.json", c=pool("gke"))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("target", ["pool=web", "*"])
 @pytest.mark.parametrize(
     "command",
@@ -222,7 +220,6 @@ def test_selector_does_not_drain_added_nodes(ask, command, target):
     assert ask(f"{command.format(target)} -c c.json", **files)[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_unavailable", "verdict"), [(1, "yes"), (2, "no")])
 @pytest.mark.parametrize("command", [UPGRADE + " --max-surge 0 --max-unavailable {}", "gate g.json -c c.json"])
 def test_upgrade_replaces_added_nodes_too(ask, command, max_unavailable, verdict):
@@ -232,7 +229,6 @@ def test_upgrade_replaces_added_nodes_too(ask, command, max_unavailable, verdict
     assert report["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("option", ["--add-node like=a1", "--autoscale"])
 @pytest.mark.parametrize("command", [UPGRADE, "gate g.json -c c.json"])
 def test_pdb_on_an_added_node_blocks_the_upgrade(ask, command, option):

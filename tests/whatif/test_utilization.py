@@ -27,7 +27,6 @@ def cpu(usage: Mapping[str, ResourceUsage]) -> tuple[int, int]:
     return usage["cpu"].requested, usage["cpu"].allocatable
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("closed", "why"),
     [

@@ -19,7 +19,6 @@ def test_recording_matches_the_generator():
     assert [case["manifest"] for case in CASES] == [generate(case["seed"])["manifest"] for case in CASES]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("part", range(4))
 def test_rejects_what_the_api_server_rejects(tmp_path, part):
     cases = CASES[part::4]

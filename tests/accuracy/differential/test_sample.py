@@ -10,7 +10,6 @@ from tests.accuracy.differential.__main__ import read_records
 RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("record", RECORDS, ids=lambda record: str(record["seed"]))
 def test_prediction_agrees_with_the_control_plane(record, tmp_path):
     real = compare.real_outcome(record)

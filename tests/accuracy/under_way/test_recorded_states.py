@@ -31,7 +31,6 @@ def same_change(record):
     return f"drain {record['drain']}" if "drain" in record else "gate -f r.json"
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", STUCK)
 def test_repeating_a_change_repairs_nothing(name):
     record = RECORDS[name]
@@ -58,7 +57,6 @@ def test_change_that_goes_on_to_finish_passes(name):
     assert [replay(record, command).exit_code for command in ("explain", "simulate", same_change(record))] == [0, 0, 0]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "fields"), [("multi-attach-1", {"strategy": {"type": "Recreate"}}), ("too-few-19", {"replicas": 3})]
 )

@@ -46,7 +46,6 @@ def taint_patch(name):
     return {"json-patch": {"object": f"node/{name}", "patch": patch}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "explain", "capacity"])
 @pytest.mark.parametrize(
     "changes",
@@ -94,7 +93,6 @@ def test_new_node_does_not_get_what_was_allowed_by_hand(gets_node):
     assert not gets_node("simulate", [{"taint": f"* {HOLD}-"}], tainted=["n1", "n2"])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tainted", [["n1", "n2"], ["n2"]])
 def test_node_loss_fails_with_taints_from_changes_or_from_the_input(ask, tainted):
     changes = [{"taint": f"{name} {HOLD}"} for name in tainted]

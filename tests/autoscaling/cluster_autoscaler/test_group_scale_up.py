@@ -108,7 +108,6 @@ def with_provider_id(provider_id):
     return node("n1", "a") | {"spec": {"providerID": provider_id}}
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "other", "existing"),
     [
@@ -188,7 +187,6 @@ NodeGroups:
     assert deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 20).count == 2
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("text", ["[", "nodeGroups: 3", "nodeGroups: [{name: a}]", "- a"])
 def test_malformed_status_is_a_caveat(deploy, text):
     result = deploy([member("n1"), config_map("cluster-autoscaler-status", status=text)], 5)
@@ -275,7 +273,6 @@ def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("maximum", "zones"), [(9, {"a": 4}), (10, {"a": 4, "b": 1})])
 def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(deploy, maximum, zones):
     cluster = [
@@ -295,7 +292,6 @@ def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     assert (result.fits, result.count) == (fits, int(fits))
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("owner", ["ExtendedDaemonSetReplicaSet", "ReplicaSet"])
 @pytest.mark.parametrize("value", ["true", "false"])
 def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner, value):
@@ -303,7 +299,6 @@ def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner
     assert deploy([*MAIN, agent], 1, cpu="3").count == (value == "false")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("created", "count"), [("2026-12-01T09:00:00Z", 0), ("2026-12-01T09:50:00Z", 1)])
 @pytest.mark.parametrize("taint", ["example.com/starting", "startup-taint.cluster-autoscaler.kubernetes.io/cni"])
 def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, taint, created, count):

@@ -48,7 +48,6 @@ def test_scale_up_ends_as_the_real_one_does(ask, record):
     assert (added, pending) in [(Counter(end["added"]), set(end["pending"])) for end in record["outcomes"]]
 
 
-@pytest.mark.slow(keep=1)
 @records_with("scaleDown")
 def test_each_node_has_the_blocker_that_keeps_it_in_the_real_one(ask, record):
     _, report = ask(f"drain {' '.join(record['scaleDown'])} {INPUTS}", **record["files"])

@@ -125,7 +125,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cluster", "expected"), CASES)
 def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain n1 -c cluster.json", cluster=cluster)[1]) == expected
@@ -149,7 +148,6 @@ def test_karpenter_budget_schedule_is_evaluated_at_the_snapshot_time(ask, time, 
     assert codes(ask("drain n1 -c cluster.json", cluster=snapshot)[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html", "yaml"])
 def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
     ask("drain n1 -c cluster.json", cluster=[*GROUP, SCRATCH])
@@ -169,7 +167,6 @@ def test_autoscaler_removes_only_the_nodes_that_can_go_together(ask, minimum, cp
     assert sum(not entry["neededAfterOthers"] for entry in entries) == removed
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("pool", "removed"), [("fixed", ["n1"]), ("main", ["n1", "s1", "s2"])])
 def test_plan_shrink_keeps_a_system_pool_of_fixed_size(ask, pool, removed):
     system = [member(name, pool, taints=["CriticalAddonsOnly=true:NoSchedule"]) for name in ("s1", "s2")]
@@ -193,7 +190,6 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "removed"),
     [
@@ -216,7 +212,6 @@ CACHE = {"volumes": [{"name": "cache", "emptyDir": {}}]}
 PROTECTED_GROUP = [annotated(GROUP[0], {f"{PREFIX}scale-down-disabled": "true"}), *GROUP[1:]]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("objects", "kinds"),

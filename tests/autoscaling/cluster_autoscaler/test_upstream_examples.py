@@ -66,7 +66,6 @@ def added(nodes):
     return Counter(new.pool for new in nodes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "max_nodes", "count", "requests", "constraints", "expected"),
     [

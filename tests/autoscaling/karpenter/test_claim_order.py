@@ -8,7 +8,6 @@ from kschedctl.autoscaling.karpenter.claim_order import ClaimOrder
 from kschedctl.objects.go_sort import go_sort
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("new_claim_share", [0.05, 0.2, 0.5])
 def test_incremental_node_claim_order_equals_a_full_sort(new_claim_share):
     random = Random(1)

@@ -50,7 +50,6 @@ def test_daemon_set_requests_reduce_the_capacity_of_new_nodes(simulate):
     assert (counts(report)[1], len(new_nodes(report))) == (0, 3)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "expected"),
     [
@@ -82,7 +81,6 @@ def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
     assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("limits", [{"cpu": "16"}, {"nodes": "4"}])
 def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))
@@ -130,7 +128,6 @@ REASONS = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("expected", REASONS)
 def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
@@ -231,7 +228,6 @@ CAVEATS = {
 }
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("subject", CAVEATS)
 def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())

@@ -27,7 +27,6 @@ MALFORMED = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("field", MALFORMED)
 def test_malformed_object_is_an_error_in_a_manifest_and_a_caveat_in_a_cluster(ask, field):
     _, report = ask("simulate -c c.json", c=cluster(MALFORMED[field]))

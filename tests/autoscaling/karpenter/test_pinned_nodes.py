@@ -33,7 +33,6 @@ def scale_down(ask):
     return run
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pods", "field", "subject"),
     [
@@ -116,7 +115,6 @@ def test_pods_are_tried_on_the_other_nodes_even_without_node_pools(ask):
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["drain a", "plan --shrink"])
 @pytest.mark.parametrize(
     ("reason", "was_pinned", "remains"),

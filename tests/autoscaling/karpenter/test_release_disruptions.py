@@ -27,7 +27,6 @@ def node_pool(disruption, **template):
     return result
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("old", "new", "disrupts"),
     [
@@ -82,7 +81,6 @@ def test_node_class_drifts_by_the_fields_that_karpenter_hashes(ask, fields, disr
     assert ("autoscaler-disrupts-nodes" in [caveat["code"] for caveat in report["cluster"]["caveats"]]) == disrupts
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("tag", "is_kept"), [("1.13.0", True), ("1.15.0", False), ("1.15.2", True), ("dev", True)])
 def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
     pod = replica("web0", "a", cpu="1")

@@ -67,7 +67,6 @@ def test_empty_fields_of_a_generator_template_do_not_override():
 
 
 @NEEDS_HELM
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("options", [[], ["missingkey=error"]])
 @pytest.mark.parametrize(
     ("text", "name"),

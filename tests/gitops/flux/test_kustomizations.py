@@ -50,7 +50,6 @@ OUTCOMES = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", OUTCOMES)
 def test_outcome_of_change(name):
     head, outcome = OUTCOMES[name]
@@ -65,7 +64,6 @@ def test_resumed_kustomization_is_not_excused_by_its_base():
     assert RenderedChange(files(large, suspend=True), files(large)).gate()["verdict"] == "no"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("installation", "outcome"),
     [
@@ -80,7 +78,6 @@ def test_variable_that_is_undefined_in_the_base_depends_on_the_controller(instal
     assert RenderedChange(base, head).outcome == outcome
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("head", "verdict"),
     [

@@ -5,7 +5,6 @@ import pytest
 from tests.support.gitops import compare_with_tool, recorded_cases
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("case", recorded_cases(__file__, 12))
 def test_verdict_and_objects_equal_those_of_flux(in_tmp_path, case):
     apps, _, source = case["head"]["root/all.yaml"]

@@ -20,7 +20,6 @@ def only_reason(cluster, **spec):
     return reason
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("spec", "cause", "path"),
     [

@@ -26,7 +26,6 @@ def cluster(*pods):
     return "cluster.json"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("target", [[], ["pod/web"], ["-l", "app=web"]])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 def test_container_waiting_reason_is_reported(run, target, output):

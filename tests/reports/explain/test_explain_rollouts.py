@@ -92,7 +92,6 @@ def test_only_old_pods_that_block_the_new_pod_are_listed(run):
     assert predecessors(run, "pod/new", *old, replica("new", 2, cpu="2"))["pods"] == ["a"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("strategy", "terminating", "advice"),
     [

@@ -16,7 +16,6 @@ FIXTURES = Path(__file__).parents[3] / "fixtures"
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("kind", "ready", "desired", "stage", "state"),
     [

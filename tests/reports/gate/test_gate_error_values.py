@@ -92,7 +92,6 @@ def test_syntax_errors(errors_of):
     assert quoting(errors) == []
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "mark", [MARK, f'a": "{MARK}\n" {MARK}', NUMBER, -NUMBER, NUMBER * 10**15, NUMBER + 0.5, [MARK]]
 )
@@ -104,7 +103,6 @@ def test_errors_in_any_field(errors_of, manifest, mark):
     assert quoting(errors) == []
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("head", "base"), [("bad", "good"), ("good", "bad"), ("both", "both")])
 def test_no_format_quotes_the_value(run, in_tmp_path, head, base):
     Path("bad").write_text(f"PASSWORD={MARK}\n")

@@ -27,7 +27,6 @@ PODS = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("data", PODS.values(), ids=PODS)
 @pytest.mark.parametrize("every", [True, False], ids=["every failure", "first failures"])
 def test_pending_pod_reasons_match_explain(data, every):

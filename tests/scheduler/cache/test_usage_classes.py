@@ -48,7 +48,6 @@ def change(rng: random.Random, loaded_session: Session, at: int) -> None:
             cluster.assume(enter(loaded_session, data).id, row)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("seed", "least", "foreseen"), [(0, 4096, 32), (1, 4096, 0), (2, 6, 2), (3, 0, 32)])
 def test_nodes_in_one_usage_class_have_equal_capacity_and_usage(
     seed: int, least: int, foreseen: int, monkeypatch: pytest.MonkeyPatch

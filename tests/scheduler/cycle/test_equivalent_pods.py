@@ -150,14 +150,12 @@ def play(seed: int, options: SchedulingOptions, runs: int = 12) -> Counter[str]:
 ALL_NODES = SchedulingOptions(tie_break=TieBreak.UPSTREAM, preemption=False)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40))
 def test_cached_decisions_for_equivalent_pods_match_full_cycles(seed: int) -> None:
     play(seed, ALL_NODES)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40, 60))
 def test_cached_decisions_match_full_cycles_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:

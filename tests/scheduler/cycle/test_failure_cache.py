@@ -49,7 +49,6 @@ def decision_summary(decision):
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("other", "asked_anew"), OTHERS.values(), ids=OTHERS)
 def test_cached_failure_is_reused_only_if_filter_inputs_are_equal(other, asked_anew, monkeypatch):
     asked = session(FULL, score_single=False)

@@ -131,7 +131,6 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
         assert columns(masked) == before
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("reuse", [True, False], ids=["reused", "in full"])
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
@@ -139,7 +138,7 @@ def test_masking_nodes_equals_rebuilding_the_cluster_without_them(seed: int, reu
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM, reuse=reuse))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_masking_nodes_equals_rebuilding_with_node_sampling(seed: int) -> None:
     options = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)

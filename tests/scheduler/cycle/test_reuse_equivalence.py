@@ -87,7 +87,7 @@ def test_cached_decisions_match_full_cycles_after_random_changes(seed: int) -> N
     play(seed, ALL_NODES)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     config = profile(percentageOfNodesToScore=20)
@@ -100,7 +100,7 @@ def test_cached_decisions_match_with_default_spread_constraints(seed: int) -> No
     play(seed, ALL_NODES, config=profile("PodTopologySpread", LIST_DEFAULTS))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Entries evicted from the caches are recomputed."""
@@ -110,7 +110,7 @@ def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: p
     play(seed, ALL_NODES)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_full_nodes_and_preemption(seed: int) -> None:
     play(seed, ALL_NODES, nodes=4)

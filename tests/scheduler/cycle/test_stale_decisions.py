@@ -21,7 +21,6 @@ READS: dict[str, Callable[[Decision], object]] = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("read", READS.values(), ids=READS.keys())
 def test_reading_a_decision_after_a_cluster_change_raises_until_undone(
     read: Callable[[Decision], object],

@@ -100,7 +100,6 @@ def inline(name):
     return base64.b64encode((TLS / name).read_bytes()).decode()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "tls",
     [

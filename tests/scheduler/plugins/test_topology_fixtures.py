@@ -10,7 +10,6 @@ from kschedctl.operations.scheduler import scheduler_of
 from tests.support.fixture_files import TEST_DATA
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("pod", "nodes", "note"),
     [

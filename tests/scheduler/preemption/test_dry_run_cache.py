@@ -144,7 +144,6 @@ class History:
         self.cluster.undo_to(mark)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(15))
 def test_cached_dry_runs_match_fresh_ones_after_random_changes(seed):

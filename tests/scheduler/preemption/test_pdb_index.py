@@ -41,7 +41,7 @@ def covers(budget, record):
     return bool(selector.requirements and labels and budget.namespace == record.namespace and selector.matches(labels))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(5))
 def test_pdb_index_equals_matching_every_pdb_against_every_pod(seed):
     rng = random.Random(seed)

@@ -78,7 +78,6 @@ def first_failures(run: SchedulerRun) -> dict[str, str]:
     return failures
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.corpus(["version", "data"], rounds)
 def test_replay_matches_placements_recorded_on_a_real_cluster(version, data, tmp_path):
     run = replayed(version, data, tmp_path)

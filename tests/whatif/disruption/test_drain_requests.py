@@ -53,7 +53,6 @@ def causes(report):
     return " ".join(finding["message"] for finding in report["findings"] if finding["weight"] != "note")
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("command", DRAINS)
 @pytest.mark.parametrize("rule", [EVICTION, ("UPDATE", "nodes")], ids=["eviction", "cordon"])
 @pytest.mark.parametrize(("expression", "verdict"), VERDICTS)
@@ -64,7 +63,6 @@ def test_policy_decides_a_drain(command, rule, expression, verdict):
     assert ("'freeze'" in causes(report)) == (verdict != "yes")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", DRAINS)
 def test_accepted_rule_refuses_nothing(command):
     assert (
@@ -97,7 +95,6 @@ def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict
     assert (report["verdict"], len(report["nodes"])) == (verdict, removed)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("overhead", "removed"), [("2", 0), ("100m", 1)])
 def test_shrink_counts_what_replacement_pods_request(overhead, removed):
     runtime_class = m.manifest(
@@ -111,7 +108,6 @@ def test_shrink_counts_what_replacement_pods_request(overhead, removed):
     assert len(report_of("plan --shrink", *web, runtime_class, nodes=NODES[:2])["nodes"]) == removed
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("expression", "verdict"), [*VERDICTS, ("object.spec.replicas == oldObject.spec.replicas", "yes")]
 )
@@ -130,7 +126,6 @@ def sharing_a_volume(mode):
     return [claim, m.zonal_volume(claim, "a"), m.storage_class(), *app("web", "n0", "n0", pod={"volumes": volumes})]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", [*DRAINS[:-1], "gate survives.json"])
 @pytest.mark.parametrize("mode", ["ReadWriteOnce", "ReadWriteMany"])
 def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
@@ -140,7 +135,6 @@ def test_pods_that_share_a_volume_cannot_be_separated(command, mode):
     assert ("Multi-Attach" in causes(report)) == (mode == "ReadWriteOnce")
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("mode", "removed"), [("ReadWriteOnce", 0), ("ReadWriteMany", 1)])
 def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
     report = report_of("plan --shrink --keep n1 --keep n2", *sharing_a_volume(mode), nodes=NODES[:3])
@@ -148,7 +142,6 @@ def test_shrink_keeps_the_node_of_a_shared_volume(mode, removed):
     assert len(report["nodes"]) == removed
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("mode", "effects"), [("ReadWriteOnce", {"degraded", "blocks-maintenance"}), ("ReadWriteMany", set())]
 )

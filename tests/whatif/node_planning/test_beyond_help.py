@@ -7,7 +7,7 @@ from tests.support.cases import Case, labeled, patched
 from tests.support.check_clusters import NODES, app, nodes, running
 from tests.support.node_pools import RECREATE, TYPE, move
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 SPARE_NODE = "plan --survive nodes=1 --orders 1 --no-fixes"
 GROWTH = "plan --orders 1 --no-fixes --grow"
@@ -43,7 +43,6 @@ def names(workloads):
     return [workload["name"] for workload in workloads]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize(
     "pinned",

@@ -70,7 +70,7 @@ def test_no_pattern_bound_with_evictions_free_types_or_too_few_nodes(changes):
     assert pattern_lower_bound(problem(**changes)) is None
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(20))
 def test_pattern_bound_never_exceeds_the_cheapest_packing(seed):
     fields, cheapest = random_packing(seed, 7)

@@ -9,7 +9,7 @@ from tests.support.cases import Case, labeled
 from tests.support.check_clusters import NODES, app, nodes
 from tests.support.node_pools import GKE_POOL, POOL, RECREATE, SHAPES, TYPE, move, shape
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 SAFE_PLAN = "plan --orders 1 --survive today"
 _OTHER_REPLICAS = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
@@ -96,7 +96,6 @@ def test_swap_is_uncertain_if_its_drains_can_fill_the_spare_node(large_request, 
     assert (report["replacement"]["options"][0]["swap"], report["verdict"]) == (True, verdict)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("node", NODES)
 def test_fix_for_a_resized_pool_keeps_the_node_that_a_later_change_names(node):
     objects = app("web", *NODES, cpu=100, strategy=RECREATE, pod={"affinity": APART})

@@ -10,12 +10,11 @@ from tests.support.findings import unknown_codes
 from tests.support.node_pools import shape
 from tests.support.own_formats import catalogue
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 NODES = [labeled(m.node(name), {"pool": "main", "node.kubernetes.io/instance-type": "m5"}) for name in "ab"]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cpu", "orders", "cost", "tight_cost"), [(4000, 10, 1, 0), (4000, 1, 0, None), (8000, 10, 0, None)]

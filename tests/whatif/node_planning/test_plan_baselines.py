@@ -24,7 +24,6 @@ def local_volume(node):
     ]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("other_price", "best"), [(0.3, ("", 0.55)), (0.25, ("other", 0.5))])
 def test_mixed_pool_moves_only_to_a_cheaper_type(other_price, best):
     nodes = [POOL[0], labeled(m.node("b1", "b", cpu=8000), {TYPE: "large"})]
@@ -34,7 +33,6 @@ def test_mixed_pool_moves_only_to_a_cheaper_type(other_price, best):
     assert (option["nodeType"], option["cost"]) == best
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("volumes", "kind"), [([], "not-collected"), (local_volume("a1"), "local")])
 def test_volumes_that_stop_every_move_are_not_held_against_a_type(volumes, kind):
     options = move("", [*DATABASE, *volumes], PLAN, shapes=SHAPES[:2]).run().report["replacement"]["options"]

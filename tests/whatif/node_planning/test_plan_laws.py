@@ -10,7 +10,7 @@ from tests.support.cases import Case, labeled
 from tests.support.check_clusters import app
 from tests.support.node_pools import TYPE, move, shape
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 SAFE_PLAN = "plan --orders 1 --no-fixes --survive today"
 HOSTS = ("a1", "a2", "b1", "b2")
@@ -30,6 +30,7 @@ def generated_pool(seed):
     return members, apps + app("api", *rng.sample(HOSTS, rng.randint(2, 4)), cpu=rng.randint(200, 800))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_cheaper_type_of_the_same_size_never_costs_more(seed):
     members, apps = generated_pool(seed)
@@ -39,6 +40,7 @@ def test_cheaper_type_of_the_same_size_never_costs_more(seed):
     assert report["replacement"]["options"][0]["nodeType"] == "twin"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_larger_nodes_with_more_room_after_a_loss_are_accepted(seed):
     members, apps = generated_pool(seed)

@@ -19,7 +19,6 @@ def tainted(name, cpu):
     return node(name, "a", cpu=cpu) | {"spec": {"taints": [{"key": "db", "effect": "NoSchedule"}]}}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("copied", [True, False])
 @pytest.mark.parametrize("zone", ["a", "b"])
 def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
@@ -30,7 +29,6 @@ def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
     assert (fleet.meets_requirements, fleet.cost) == ((True, 1) if zone == "b" else (False, 0))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("selector", [{"kubernetes.io/os": "linux"}, {"kubernetes.io/arch": "amd64"}])
 def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     agent = workload("DaemonSet", "agent", pod={"nodeSelector": selector})
@@ -104,7 +102,7 @@ def random_problem(rng):
     return cluster, release
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(25))
 def test_lower_bound_never_exceeds_the_cost_of_a_feasible_plan(seed):
     rng = random.Random(seed)

@@ -13,7 +13,7 @@ from tests.support.input_files import write_files
 from tests.support.node_pools import POOL, RECREATE, move
 from tests.support.recommendations import scan
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=1)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def screen(case):

@@ -108,7 +108,6 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
     assert list(failures(cluster.session, [], removed)) == []
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
 def test_screen_and_json_have_the_same_exit_code(replicas, codes):
     case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])

@@ -104,7 +104,6 @@ def test_catalogue_type_joins_the_pool_that_the_pods_need(cpu, node_type):
     assert [(row["count"], row["shape"], row["pool"]) for row in case.report()["nodes"]] == [(1, node_type, "data")]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["<none>", "pool/<none>", "{key}={value}:{effect}".format(**m.POOL_TAINT)])
 def test_pool_without_a_label_is_found_by_its_printed_name(name):
     nodes = [m.node(node, zone, tainted=node.startswith("b")) for node, zone in NODES.items()]
@@ -117,7 +116,6 @@ def test_pool_without_a_label_is_found_by_its_printed_name(name):
 EKS_POOL = [labeled(node, {"eks.amazonaws.com/nodegroup": "general"}) for node in POOL]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("pods", "replicas", "verdict"), [(234, 100, "yes"), (234, 120, "unknown"), (None, 8, "unknown")]
 )
@@ -129,7 +127,6 @@ def test_pod_limit_of_a_managed_group_is_capped_or_unknown(pods, replicas, verdi
     assert move("wide:1", web, "simulate --orders 1", nodes=EKS_POOL, shapes=[wide]).report()["verdict"] == verdict
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("label", "gpus", "verdict"), [("present", 1, "yes"), ("product", 1, "unknown"), ("present", 0, "no")]
 )

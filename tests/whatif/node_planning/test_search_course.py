@@ -170,7 +170,7 @@ def test_proposals_and_forecasts(golden):
     golden(GOLDEN / "proposals.txt", "".join(f"{name}: {text(mix)}\n" for name, mix in mixes.items()))
 
 
-@pytest.mark.slow(keep=2)
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_nodes_that_are_removed(seed, golden):
     rng = random.Random(seed)

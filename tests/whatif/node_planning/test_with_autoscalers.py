@@ -24,7 +24,6 @@ def plan(request, in_tmp_path):
     return run
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("spare", "cost"), [(0, 7), (2, 5), (6, 1), (7, 0)])
 def test_plan_covers_only_what_exceeds_the_pool_limit(plan, spare, cost):
     assert plan([m.deployment("web", 16, m.pod_spec(2000))], spare) == (True, cost)
@@ -42,7 +41,6 @@ def test_plan_covers_only_pods_that_no_pool_can_run(plan):
     assert plan([pinned, m.deployment("web", 16, m.pod_spec(2000))], 20) == (True, 1)
 
 
-@pytest.mark.slow(keep=1)
 def test_plan_leaves_the_pool_to_pods_that_fit_nowhere_else(plan):
     running = m.pod("full", m.pod_spec(4000, nodeName="n1"))
     pinned = m.deployment("db", 2, m.pod_spec(3000, nodeSelector={"pool": "general"}))

@@ -102,7 +102,6 @@ def outcome(case):
     ]
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", LIMITS)
 def test_expectation_passes_at_its_limit_and_fails_past_it(name):
     build, at_limit, past_limit = LIMITS[name]

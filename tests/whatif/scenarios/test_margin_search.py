@@ -45,7 +45,6 @@ def with_port(**port):
     return {"hostNetwork": True, "containers": [container | {"ports": [{"containerPort": 80, **port}]}]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("stored", "written"),
     [({}, {}), ({}, {"nodeSelector": {}, "affinity": {}}), (with_port(protocol="TCP", hostPort=80), with_port())],

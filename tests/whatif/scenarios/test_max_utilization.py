@@ -53,7 +53,6 @@ def test_pools_in_scope(name):
     assert ([pool["name"] for pool in limit["pools"]], limit["passed"]) == (pools, "batch" not in pools)
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "command", [LIMIT, "gate limit.json", f"{LIMIT} loose.json", "gate limit.json --max-utilization cpu=99%"]
 )
@@ -81,7 +80,6 @@ DILUTED = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", DILUTED)
 def test_unusable_nodes_do_not_dilute_a_pool(name):
     release = [web(1, 3500, nodeSelector={m.ZONE: "a"})]

@@ -46,7 +46,6 @@ MALFORMED = {
 }
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("field", "data"), MALFORMED.items(), ids=MALFORMED)
 def test_malformed_object_is_a_cluster_caveat_but_a_manifest_error(ask, field, data):
     code, report = ask("simulate -c c.json", c=[*nodes(), *running(), data])

@@ -43,7 +43,6 @@ def test_eks_and_gke_are_detected_from_the_version_suffix(version, name):
     assert detect_platform([], version).name == name
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("labels", "flags", "selected"),
     [
@@ -66,7 +65,6 @@ def test_unknown_platform_is_an_error(ask):
         ask("simulate -c c.json --platform eksx", c=nodes())
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("labels", "source"),
     [
@@ -98,7 +96,6 @@ def test_gke_and_aks_scheduler_names_are_simulated(ask, labels, name):
     assert ask("capacity m.json -c c.json")[1]["sets"] == 10
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", [BIN_PACKING, FARGATE])
 @pytest.mark.parametrize(
     "command",

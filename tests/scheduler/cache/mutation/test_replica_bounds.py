@@ -62,7 +62,6 @@ def test_rollout_at_max_replicas_with_a_zone_down_needs_surge_capacity(ask, maxi
     assert ask(command, c=[*nodes(), *running(), hpa(2, maximum)], m=[release])[0] == code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("mode", "replicas"), [("current", 4), ("max", 6)])
 def test_pods_are_created_once_after_a_helm_hook(ask, mode, replicas):
     hook = pod("migrate", cpu="1", restartPolicy="Never")
@@ -79,7 +78,6 @@ def test_gate_scenario_replicas_key_selects_current_or_max(ask):
         assert ask("gate g.json -c c.json", c=[*nodes(), *running(), hpa(2, 13)], g=gate)[0] == code
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("flags", "autoscalers"),
     [
@@ -102,7 +100,6 @@ def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum,
     assert (result, reach["running"], reach["reachable"], reach["maximum"]) == (code, 2, 12, maximum)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("count", "autoscalers", "is_doubted"),
     [

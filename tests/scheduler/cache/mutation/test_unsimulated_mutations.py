@@ -65,7 +65,6 @@ def test_webhook_injected_scheduling_constraint_is_a_caveat(ask, name, fields):
     assert not unknown(ask, c=[*cluster, *running("c", "plain")])
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("template", "actual"),
     [
@@ -83,7 +82,6 @@ def test_defaulted_or_soft_constraints_are_not_reported_as_injected(ask, templat
     assert not unknown(ask, c=cluster, m=[deployment(3)])
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("kind", "fields", "actual", "is_injected"),
     [
@@ -105,7 +103,6 @@ AZURE_POLICY = deployment(0) | {"metadata": {"name": "azure-policy", "namespace"
 AUTOMATIC = [*nodes(AKS), node("aks-hostedpool-16652789-vms1"), *running()]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "name"),
     [
