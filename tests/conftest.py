@@ -53,7 +53,6 @@ def pytest_configure(config):
     """
     config.addinivalue_line("markers", "sampled(name='seed'): without --full, run this parameter's first values")
     config.addinivalue_line("markers", "slow(*ids): without --full, run only the cases whose ids start like these")
-    config.addinivalue_line("markers", "all_orders: always repeat tight simulations as often as the program does")
     config.addinivalue_line("markers", "golden: compares with a stored file (set for every user of that fixture)")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
@@ -135,16 +134,6 @@ def sample_size(request):
 def sample(request):
     """A function that returns evenly spaced items, or all of them with `--full`."""
     return lambda items: list(items)[:: 1 if request.config.getoption("--full") else SAMPLE_DIVISOR]
-
-
-@pytest.fixture(autouse=True)
-def _few_orders(request):
-    """Without `--full`, repeat tight simulations in fewer orders of events, unless a test needs `all_orders`."""
-    with pytest.MonkeyPatch.context() as patch:
-        if not request.config.getoption("--full") and not request.node.get_closest_marker("all_orders"):
-            patch.setattr("kschedctl.whatif.orders.DEFAULT_ORDERS", 3)
-            patch.setattr("kschedctl.whatif.orders._ORDERS_WITH_PREEMPTION", 3)
-        yield
 
 
 @pytest.fixture(scope="module")

@@ -55,7 +55,6 @@ UNEVEN = {
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize("cause", UNEVEN)
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     others, spec, is_guess, step = UNEVEN[cause]

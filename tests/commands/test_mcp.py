@@ -78,7 +78,6 @@ def test_tools_are_read_only_and_have_plain_argument_types(assistant):
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cluster", "manifest", "command", "arguments"),
     [
@@ -195,7 +194,6 @@ def test_concurrent_calls_do_not_affect_each_other(assistant):
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize("tool", ["explain", "simulate"])
 def test_large_result_counts_what_it_omits_and_keeps_fixes_whole(assistant, run, tool):
     write(

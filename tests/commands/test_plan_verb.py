@@ -24,7 +24,6 @@ ONE = ("--catalogue", "fixtures/plan/one-shape.yaml")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.all_orders
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),

@@ -16,7 +16,6 @@ def values(text):
     return {series: float(value) for series, _, value in samples}
 
 
-@pytest.mark.all_orders
 def test_metrics_keep_their_released_values():
     snapshot = str(RELEASES / "fb8a2031/stuck.json")
     current = values(cli.run("check", "-c", snapshot, "--no-fixes", "-o", "prometheus").stdout)

@@ -37,8 +37,6 @@ ADVICE = {
 }
 DERIVED_ON_READING = re.compile(r"\.takenBy$|\.blocked\.\d+\.cause\.|\.findings\.\d+\.(message|nextStep|settings)")
 
-pytestmark = pytest.mark.all_orders
-
 
 def facts(value, path=""):
     """Yield a report's keys, verdicts, blocked workloads, risks, blockers and unknowns, in the record's notation."""

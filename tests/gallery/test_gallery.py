@@ -81,7 +81,6 @@ def terminal(in_tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", str(COLUMNS))
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[pytest.mark.slow] * (name == "queue-endless-preemption")) for name in CASES]
 )
@@ -94,7 +93,6 @@ def test_screen_is_the_stored_one_and_fits_a_terminal(name, golden, terminal):
 
 @pytest.mark.slow
 @pytest.mark.golden  # so that it checks the screens whenever they are rewritten
-@pytest.mark.all_orders
 @pytest.mark.parametrize("name", CASES)
 def test_screen_shows_its_code_and_every_obstacle_in_the_report(name, class_by_reason, terminal):
     screen = screen_of(CASES[name], with_report=True)

@@ -55,7 +55,6 @@ def additions_for(question: str) -> list[str]:
     return [addition for addition in ADDITIONS if not (is_about_all_pods and addition == "pod")]
 
 
-@pytest.mark.all_orders
 @pytest.mark.slow
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_additions_keep_the_screens_of_a_recorded_problem(problem):
@@ -79,7 +78,6 @@ def test_addition_keeps_the_screen_of_a_generated_cluster(trial, name, addition)
     assert Reading.of(show(with_additions(question, additions))) == Reading.of(show(question))
 
 
-@pytest.mark.all_orders
 @pytest.mark.slow("three-replicas-two-nodes", "rollout-waits-for-its-disk")
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_tested_fix_removes_the_obstacle_for_every_command(problem):

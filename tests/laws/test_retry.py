@@ -14,7 +14,6 @@ from kschedctl.objects.pod import Pod
 from tests.laws.problems import problems_with
 from tests.laws.screens import show
 
-pytestmark = pytest.mark.all_orders
 every_release = pytest.mark.parametrize("problem", problems_with("release.yaml"), indirect=True)
 
 PROOFS = [None, "one-pod", "partial", "assumed", "some-orders", "passes"]

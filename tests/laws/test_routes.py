@@ -39,7 +39,6 @@ EXCEPTIONS = {
 """For some problems, the routes that differ from `explain` without arguments, and why."""
 
 
-@pytest.mark.all_orders
 @pytest.mark.slow("pod-limit-during-drain")
 @pytest.mark.parametrize("problem", problems_with("after.json"), indirect=True)
 def test_routes_agree_on_the_cause_and_the_first_step(problem):

@@ -31,7 +31,6 @@ def law(*, seeds: int = 1, quick: int = 0):
     trials = [pytest.param(seed, marks=() if seed < quick else pytest.mark.slow) for seed in range(seeds)]
 
     def decorate(check):
-        @pytest.mark.all_orders
         @pytest.mark.parametrize("trial", trials, indirect=True)
         @functools.wraps(check)
         def test(trial, **parameters):

@@ -10,7 +10,6 @@ OPTIONS = ("-c", str(CLUSTER), "--autoscale", "--no-fixes", "-o", "json")
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 def test_reported_growth_fits_with_and_without_preemption():
     percent = cli.run("capacity", *OPTIONS).report["growth"]["percent"]
 

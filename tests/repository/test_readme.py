@@ -108,7 +108,6 @@ def run_block(block):
 
 
 @pytest.mark.slow("README.md", "docs/getting-started.md")
-@pytest.mark.all_orders
 @for_each([page for page in PAGES if page in GUIDES or " fixtures/" in read(page)])
 def test_examples_run_as_shown(page, golden, in_tmp_path, monkeypatch):
     (in_tmp_path / "fixtures").symlink_to(ROOT / "fixtures")
@@ -176,7 +175,6 @@ def test_readme_is_short():
     assert len(read(ROOT / "README.md").splitlines()) <= 200
 
 
-@pytest.mark.all_orders
 def test_terminal_picture_is_current_and_self_contained(golden):
     picture = terminal_picture.picture()
     assert any(f'<tspan fill="{color}"' in picture for color in terminal_picture.ANSI_COLORS)

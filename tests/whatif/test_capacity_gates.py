@@ -159,7 +159,6 @@ def test_static_node_pool_has_no_limit_to_grow_to():
     assert Case("capacity", [static, *nodes]).report()["pools"][0]["autoscalerLimit"] is None
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize("option", ["", "--autoscale"])
 def test_new_node_that_only_some_orders_need_is_reported(option):
     nodes = [

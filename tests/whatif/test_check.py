@@ -160,7 +160,6 @@ def test_only_the_pod_whose_node_is_closed_is_a_target(tmp_path):
     assert (risk.event, risk.effect, risk.targets, risk.running) == ("pod-deletion", "degraded", ["db-0"], 1)
 
 
-@pytest.mark.all_orders
 def test_victim_that_depends_on_the_order_still_fails_the_check(tmp_path):
     rivals = [obj for name in "pqr" for obj in app(name, "a1", cpu=1300, strategy=NO_SURGE)]
     filler = app("filler", "a2", "b1", cpu=2000, strategy=NO_SURGE)

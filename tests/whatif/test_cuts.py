@@ -8,7 +8,7 @@ from tests.support.check_clusters import app, crowded
 from tests.support.findings import unknown_codes
 from tests.support.own_formats import catalogue, scenario
 
-pytestmark = [pytest.mark.all_orders, pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 LOW_LIMITS = {
     "cuts.MAX_REPEATED_CYCLES": 0,

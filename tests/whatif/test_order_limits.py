@@ -16,8 +16,6 @@ from tests.support.builders import node, session
 from tests.support.cases import parsed, web
 from tests.support.check_clusters import app
 
-pytestmark = pytest.mark.all_orders
-
 
 def scripted(calls, failing_seeds=(), **fields):
     """Return a question that fails in some orders without simulating anything."""

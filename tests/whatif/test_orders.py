@@ -14,8 +14,6 @@ UNEVEN = [m.node("big", cpu=4000), m.node("little", cpu=1500)]
 ROOMY = [m.node("big", cpu=8000), m.node("little", cpu=1500)]
 STRICT = "--strict-caveats --allow-caveat no-pods --kubernetes-version 1.36"
 
-pytestmark = pytest.mark.all_orders
-
 
 def finding(report, code):
     (match,) = (item for item in report["findings"] if item["code"] == code)

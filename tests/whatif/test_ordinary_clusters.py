@@ -133,7 +133,6 @@ def test_pool_that_cannot_lose_a_node_leads_although_another_is_fuller():
     assert "pool small cannot lose a node" in cli.run(*case.arguments, "-q").stdout
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize(("labels", "verdict"), [(CLOUD_POOL, "yes"), ({"pool": "main"}, "unknown")])
 def test_single_database_is_a_doubt_only_outside_a_cloud_pool(labels, verdict):
     database = running(m.stateful_set("db", 1, m.pod_spec(100), zonal=True), "a1")
@@ -144,7 +143,6 @@ def test_single_database_is_a_doubt_only_outside_a_cloud_pool(labels, verdict):
     assert "1 would stay down after a zone loss" in cli.run(*case.arguments, "-q").stdout
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize(("fail_on", "verdict"), [("down", "yes"), ("blocks-maintenance", "unknown")])
 def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict):
     """A drained node stays in its group, so only then is the zone of the new node in doubt."""
@@ -164,7 +162,6 @@ def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict)
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 def test_karpenter_launches_no_node_into_a_lost_zone_in_any_order():
     cluster = nodes()
     cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]
@@ -179,7 +176,6 @@ def test_without_preemption_placeholders_keep_their_nodes():
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize(("new_host", "is_lost"), [("a", False), ("b", True)])
 def test_margin_is_not_lost_if_timing_decides_before_and_after(new_host, is_lost):
     """`large` survives the loss of node a only if no smaller pod gets to node b first."""

@@ -10,7 +10,7 @@ from tests.support import manifests as m
 from tests.support.cases import Case
 from tests.support.check_clusters import app, crowded, generated
 
-pytestmark = [pytest.mark.all_orders, pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 @pytest.mark.parametrize(

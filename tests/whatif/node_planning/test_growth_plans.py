@@ -15,7 +15,6 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
 NODES = [labeled(m.node(name), {"pool": "main", "node.kubernetes.io/instance-type": "m5"}) for name in "ab"]
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cpu", "orders", "cost", "tight_cost"), [(4000, 10, 1, 0), (4000, 1, 0, None), (8000, 10, 0, None)]
 )
@@ -30,7 +29,6 @@ def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, 
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize(("large_pods", "small_pods", "cost"), [(1, 2, 0.17), (1, 1, 0.1), (2, 3, 0.34)])
 def test_margin_is_bought_in_the_cheapest_node_size(large_pods, small_pods, cost):
     cluster = [m.node(f"big{index}", cpu=2000) for index in range(large_pods)]

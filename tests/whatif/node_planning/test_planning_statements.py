@@ -72,7 +72,6 @@ def test_own_types_keep_to_the_node_pool_limit_if_they_can(spare, added):
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 def test_margin_without_prices_takes_a_larger_node_and_not_one_more():
     cluster = [m.node("big"), m.node("little", cpu=1500), m.node("huge", cpu=16000), *app("old", "huge", cpu=16000)]
     release = [m.deployment(name, 1, m.pod_spec(cpu)) for name, cpu in (("a", 3500), ("b", 3500), ("small", 1000))]

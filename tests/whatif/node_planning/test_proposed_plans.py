@@ -25,7 +25,7 @@ from tests.support.check_clusters import running, write
 from tests.support.findings import unknown_codes
 from tests.support.node_pools import TYPE
 
-pytestmark = [pytest.mark.all_orders, pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 ZONES = {f"n{index}": "abc"[index % 3] for index in range(12)}
 NODES = [m.pdb("nothing", maxUnavailable=1), *(labeled(m.node(*pair), {TYPE: "medium"}) for pair in ZONES.items())]

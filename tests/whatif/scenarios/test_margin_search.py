@@ -85,7 +85,6 @@ def test_new_workload_that_its_own_rule_limits_had_no_margin():
     assert not margins([*NODES, *DATA_NODES], [web(2, 2500, **GENERAL, **m.one_per_node("web"))])
 
 
-@pytest.mark.all_orders
 def test_proven_shortage_is_not_repeated_in_other_orders(trials):
     others = [obj for index in range(10) for obj in app(f"app-{index}", "a1" if index % 2 else "b1")]
 
