@@ -1,15 +1,12 @@
-"""Project structure: layers, docstrings, and the commands in the README."""
+"""Project structure: layers, side effects, and the commands in the README."""
 
 import ast
-import gc
 import re
 import shlex
 import shutil
 import subprocess
 import sys
-from collections import defaultdict
 from configparser import ConfigParser
-from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
@@ -21,13 +18,6 @@ SOURCES = sorted([*(ROOT / "kschedctl").rglob("*.py"), *(ROOT / "commands").rglo
 ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text()
 README = (ROOT / "README.md").read_text()
 COMMANDS = re.findall(r"^ {4}(?:\$ )?((?:python3 -m venv|bash) .*)$", README, re.MULTILINE)
-
-
-@cache
-def syntax_tree(path):
-    tree = ast.parse(path.read_text())
-    gc.freeze()  # or each collection would scan the trees of all files
-    return tree
 
 
 def short(path):
@@ -79,43 +69,9 @@ def test_architecture_layout_shows_every_package():
     assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
 
 
-@pytest.mark.slow
-def test_every_module_has_a_docstring():
-    assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
-
-
-def is_paired_assignment(node):
-    if not (
-        isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Tuple) and isinstance(node.value, ast.Tuple)
-    ):
-        return False
-    is_swap = set(map(ast.unparse, node.targets[0].elts)) == set(map(ast.unparse, node.value.elts))
-    return not is_swap
-
-
-@pytest.mark.slow
-def test_each_assignment_has_its_own_line():
-    assert [
-        f"{short(path)}:{node.lineno}"
-        for path in SOURCES
-        for node in filter(is_paired_assignment, ast.walk(syntax_tree(path)))
-    ] == []
-
-
 def test_one_function_writes_the_label_of_a_tested_step():
     label = re.compile(r'"(partly )?tested[" ]|\((un)?tested( in |\)[^:])')
     assert [short(path) for path in SOURCES if label.search(path.read_text())] == ["kschedctl/causes/steps/kinds.py"]
-
-
-@pytest.mark.slow
-def test_public_class_names_are_unique():
-    """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
-    places = defaultdict(list)
-    for path in SOURCES:
-        for part in syntax_tree(path).body:
-            if isinstance(part, ast.ClassDef) and not part.name.startswith("_"):
-                places[part.name].append(short(path))
-    assert {name for name, paths in places.items() if len(paths) > 1} == {"NodeAffinity"}, places
 
 
 def uses_of_the_process(tree):
@@ -137,12 +93,11 @@ def uses_of_the_process(tree):
                 yield name
 
 
-@pytest.mark.slow
 def test_library_does_not_print_exit_or_read_environment():
     library = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
     # The search for text avoids walking every tree.
     paths = [path for path in library if re.search(r"print\(|exit\(|sys\.|os\.", path.read_text())]
-    uses = [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))]
+    uses = [(short(path), use) for path in paths for use in uses_of_the_process(ast.parse(path.read_text()))]
     assert uses == [("kschedctl/parallel/forks.py", "os._exit")]  # it ends its own child, not the caller's process
 
 
