@@ -52,7 +52,7 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 
 EXAMPLES = """
-kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80%
+kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80% --only-new
 kschedctl gate -f release/ --base main/ -c prod.json.gz -o markdown
 kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
@@ -89,6 +89,14 @@ def gate(
     base_kustomize: Annotated[
         list[str] | None, typer.Option("--base-kustomize", metavar="DIR", help="Like --base, for a kustomization.")
     ] = None,
+    only_new: Annotated[
+        bool,
+        typer.Option(
+            "--only-new",
+            help="Fail only for what the release makes worse. It is compared with the cluster as it is, or with "
+            "--base if that is set.",
+        ),
+    ] = False,
     survive: Annotated[
         list[str] | None,
         typer.Option(
@@ -131,7 +139,8 @@ def gate(
 
     Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
     misspelled. Pods of other workloads that were already pending do not count. --survive and --max-utilization add
-    to these expectations, or to those of every scenario.
+    to these expectations, or to those of every scenario. With --only-new or --base, a problem that the cluster
+    already has counts only if the release makes it worse.
 
     --cluster, -f, -k, --base and -n apply to scenarios that do not set their own. Changes come after a scenario's.
     --fail-mode and --rollout override a scenario's setting.
@@ -157,7 +166,7 @@ def gate(
         (output_format, writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
-    today_hint = "To accept the failures that exist without the release, add --base."
+    today_hint = "To accept the failures that exist without the release, add --only-new."
     failure_counts = parse_survive(survive or (), "nodes=N or zones=N", today_hint if survive == ["today"] else None)
     utilization_limits = parse_max_utilization(max_utilization or ())
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
@@ -201,6 +210,7 @@ def gate(
             survive_zones=failure_counts["zones"],
             except_pinned=except_pinned,
             max_utilization=utilization_limits,
+            only_new=only_new,
         )
     save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats

@@ -21,8 +21,8 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "plan": "--cluster --grow --shrink --right-size --replace-pool --catalogue --survive --output",
     "sweep": "--cluster --jobs --results --resume --backend --output",
     "gate": (
-        "--cluster --filename --namespace --survive --max-utilization --base --scale --strict-caveats --max-age "
-        "--output --output-file"
+        "--cluster --filename --namespace --survive --max-utilization --only-new --base --scale --strict-caveats "
+        "--max-age --output --output-file"
     ),
     "render": "--output --base --repo --destination --release --namespace --values --offline",
     "mcp": "--cluster --context --kubeconfig --autoscale",

@@ -64,7 +64,8 @@ if TYPE_CHECKING:
     from kschedctl.whatif.orders import OrderComparison
     from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-    from kschedctl.whatif.scenarios.check_results import ExpectationResult
+    from kschedctl.whatif.scenarios.change_reach import ChangeReach
+    from kschedctl.whatif.scenarios.check_results import ExpectationResult, LossChange
     from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
     from kschedctl.whatif.simulate import SimulationResult
     from kschedctl.workloads import Workload, WorkloadKey
@@ -468,6 +469,8 @@ class RepeatedQuestion(Subject, frozen=True):
         problem_if_unreachable: Why it fails if failed nodes stay unreachable, although the user chose no fail mode.
         changes: The changes of `fix`.
         cuts: The orders that a pass was not repeated in.
+        is_shared: Whether the orders disagree as much without the change that is judged.
+        loss_change: A loss that fails on both sides, and that the change makes worse in some orders.
     """
 
     comparison: OrderComparison | None = None
@@ -475,6 +478,8 @@ class RepeatedQuestion(Subject, frozen=True):
     problem_if_unreachable: str = ""
     changes: Fix | None = None
     cuts: Sequence[Cut] = ()
+    is_shared: bool = False
+    loss_change: LossChange | None = None
 
 
 class UpgradedPools(Subject, frozen=True):
@@ -523,6 +528,8 @@ class Disruptions(Subject, frozen=True):
     """The assumptions about autoscalers that cannot hide an effect as bad as `fail_on`."""
     leaves_pods_pending: bool = False
     """Whether a trial is known to leave a pod without a node."""
+    reach: ChangeReach | None = None
+    """Set if only what a change makes worse counts."""
 
     def nodes_of(self, drain: DrainableExpectation) -> list[Node]:
         """Return the nodes of one of `drains`. An upgrade empties all its nodes, including those that were added."""
@@ -592,6 +599,7 @@ class CheckedScenario(Subject, frozen=True):
     """A scenario's expectations and their results.
 
     `unused_paths` are manifests that no scenario applied, and `base_error` is why the base revision was ignored.
+    `reach` is set if only what the change makes worse counts.
     """
 
     cluster: ClusterInput
@@ -600,6 +608,7 @@ class CheckedScenario(Subject, frozen=True):
     outcomes: Sequence[ExpectationResult]
     unused_paths: Sequence[str] = ()
     base_error: str = ""
+    reach: ChangeReach | None = None
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
@@ -639,7 +648,7 @@ class CheckedScenario(Subject, frozen=True):
             expected.is_fail_mode_assumed,
             except_pinned=expected.except_pinned,
         )
-        is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
+        is_survived = not any(outcome.findings or outcome.is_relative for outcome in self.outcomes)
         is_drainable = all(outcome.passed for outcome in self.outcomes if outcome.rule == "drainable")
         passed_drains = expected.drainable if is_drainable else None
         yield Disruptions(
@@ -650,6 +659,7 @@ class CheckedScenario(Subject, frozen=True):
             is_survived,
             passed_drains=passed_drains,
             upgrade=upgraded,
+            reach=self.reach,
         )
 
 

@@ -147,7 +147,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
     template = pod_template(workload)
     workload = with_default_queue(with_live_state(workload, old_workload), old_workload, api_state.find)
     pods = _old_pods(api_state, workload)
-    is_recreated = embedded_template_path(workload) is not None or _needs_recreating(workload, old_workload)
+    is_recreated = embedded_template_path(workload) is not None or needs_recreating(workload, old_workload)
     if rollout_mode is RolloutMode.ROLLING and is_recreated:
         rollout_mode = RolloutMode.RECREATE
     earlier_apply = api_state.deployed.get(key)
@@ -185,7 +185,7 @@ def pods_left_to_roll(api_state: ApiState, workload: Workload, applied_workload:
     return outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of)
 
 
-def _needs_recreating(workload: Workload, old_workload: Workload | None) -> bool:
+def needs_recreating(workload: Workload, old_workload: Workload | None) -> bool:
     """Return whether a Job's template changed. It is immutable, so a deployment tool has to replace the Job."""
     if not isinstance(workload, Job) or not isinstance(old_workload, Job):
         return False
@@ -222,7 +222,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
 def with_live_state(workload: Workload, old_workload: TopLevel | None) -> Workload:
     """Keep a replica count or ServiceAccount that the manifest omits, a Job's status, and a paused template."""
     if isinstance(workload, Job):  # The API server ignores a manifest's status.
-        if isinstance(old_workload, Job) and not _needs_recreating(workload, old_workload):
+        if isinstance(old_workload, Job) and not needs_recreating(workload, old_workload):
             return replace(workload, status=old_workload.status)
         return workload if workload.status == JobStatus() else replace(workload, status=JobStatus())
     if isinstance(old_workload, WORKLOAD_TYPES):

@@ -88,6 +88,7 @@ class Question(Struct, frozen=True):
         passed: Its course in the order of the input, if it is already known to pass there.
         setup_cycles: The scheduling cycles of the release or changes that `run` must repeat first.
         reads_placement: Whether `problem` depends on which nodes the pods get, and not only on how many get one.
+        failed: The nodes or zones that `run` fails, if it is the trial of a loss.
     """
 
     run: Callable[[Session, SchedulingOptions, SimulationSpec], SimulationResult] = simulate
@@ -96,6 +97,7 @@ class Question(Struct, frozen=True):
     passed: Course | None = None
     setup_cycles: int = 0
     reads_placement: bool = False
+    failed: tuple[str, ...] = ()
 
 
 class Attempt(Struct, frozen=True):

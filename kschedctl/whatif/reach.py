@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
+from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import Selector, lenient_selector
@@ -24,24 +25,50 @@ class _Footprint(Struct, frozen=True):
     nodes: frozenset[str]
 
 
-def reached_nodes(
-    before: Simulator, after: Simulator, workloads: Container[WorkloadKey] = (), nodes: Iterable[str] = ()
-) -> set[str]:
-    """Return the nodes that a change of some workloads and nodes concerns, and those of all competing workloads.
+class NodeGroups:
+    """Divides the nodes of some states of one cluster into groups whose pods never compete with each other.
 
     Workloads also compete indirectly, and the pools of an autoscaler share its limits.
     """
-    sides = (before, after)
-    if after.api_state.autoscaling.enabled:
-        return {node.name for side in sides for node in side.api_state.nodes}
-    footprints = [footprint for side in sides for footprint in _footprints(side)]
-    reached = {*nodes, *(pod.node for pod in after.tasks if pod.node)}
-    reached.update(*(footprint.nodes for footprint in footprints if footprint.workload in workloads))
-    groups = set(_linked_nodes(footprints))
-    while touched := {nodes for nodes in groups if not reached.isdisjoint(nodes)}:
-        reached.update(*touched)
-        groups -= touched
-    return reached
+
+    def __init__(self, *states: Simulator) -> None:
+        footprints = [footprint for state in states for footprint in _footprints(state)]
+        self._nodes_by_workload = {
+            key: frozenset[str]().union(*nodes)
+            for key, nodes in group_pairs((footprint.workload, footprint.nodes) for footprint in footprints).items()
+        }
+        if any(state.api_state.autoscaling.enabled for state in states):
+            groups = [frozenset(node.name for state in states for node in state.api_state.nodes)]
+        else:
+            groups = _merged({*self._nodes_by_workload.values(), *_linked_nodes(footprints)})
+        self._group_by_node = {node: group for group in groups for node in group}
+
+    def nodes_of(self, workload: WorkloadKey) -> frozenset[str]:
+        """Return the nodes that a workload runs on or can move to. Empty if it has no pod that could move."""
+        return self._nodes_by_workload.get(workload, frozenset())
+
+    def group_of(self, workload: WorkloadKey) -> frozenset[str]:
+        """Return the nodes of a workload, and those of all that compete with it."""
+        return self._group_by_node.get(next(iter(self.nodes_of(workload)), ""), frozenset())
+
+    def reached_from(self, nodes: Iterable[str]) -> set[str]:
+        """Return some nodes, and all others of their groups."""
+        groups = {self._group_by_node.get(node) or frozenset([node]) for node in nodes}
+        return set[str]().union(*groups)
+
+
+def reached_nodes(before: Simulator, after: Simulator, nodes: Iterable[str]) -> set[str]:
+    """Return the nodes that a change of some nodes concerns, and those of all competing workloads."""
+    return NodeGroups(before, after).reached_from([*nodes, *(pod.node for pod in after.tasks if pod.node)])
+
+
+def _merged(node_sets: Iterable[frozenset[str]]) -> list[frozenset[str]]:
+    """Join the sets that share a node."""
+    groups: list[frozenset[str]] = []
+    for nodes in node_sets:
+        joined = nodes.union(*(group for group in groups if not group.isdisjoint(nodes)))
+        groups = [*(group for group in groups if group.isdisjoint(nodes)), joined]
+    return groups
 
 
 def _footprints(simulator: Simulator) -> Iterator[_Footprint]:
@@ -59,22 +86,29 @@ def _footprints(simulator: Simulator) -> Iterator[_Footprint]:
 
 
 def _linked_nodes(footprints: list[_Footprint]) -> Iterator[frozenset[str]]:
-    """Yield the nodes of each workload, together with those of the pods that its rules count."""
+    """Yield the nodes of each workload together with those of the pods that one of its rules counts."""
+    by_namespace = group_pairs((footprint.pod.namespace, footprint) for footprint in footprints)
     for footprint in footprints:
-        yield footprint.nodes
-        for selector in _selectors_across_nodes(footprint.pod.spec):
-            counted = (other.nodes for other in footprints if selector.matches(other.pod.metadata.labels))
+        for selector, is_local in _selectors_across_nodes(footprint.pod.spec):
+            candidates = by_namespace[footprint.pod.namespace] if is_local else footprints
+            counted = (other.nodes for other in candidates if selector.matches(other.pod.metadata.labels))
             yield footprint.nodes.union(*counted)
 
 
-def _selectors_across_nodes(spec: PodSpec) -> Iterator[Selector]:
-    """Yield the selectors by which a pod on one node can keep this pod off another."""
-    affinity = spec.affinity.pod_affinity if spec.affinity else None
-    for term in affinity.required if affinity else ():
-        yield lenient_selector(term.label_selector)
-    for term in spec.anti_affinity.required:
-        if term.topology_key != HOSTNAME:
-            yield lenient_selector(term.label_selector)
+def _selectors_across_nodes(spec: PodSpec) -> Iterator[tuple[Selector, bool]]:
+    """Yield the selectors by which a pod on one node can keep this pod off another.
+
+    Each comes with whether it selects only pods of the same namespace.
+    """
+    anti_affinity = (term for term in spec.anti_affinity.required if term.topology_key != HOSTNAME)
+    for term in (*required_pod_affinity(spec), *anti_affinity):
+        yield lenient_selector(term.label_selector), not term.namespaces and term.namespace_selector is None
     for constraint in spec.topology_spread_constraints:
         if constraint.when_unsatisfiable == DO_NOT_SCHEDULE:
-            yield lenient_selector(constraint.label_selector)
+            yield lenient_selector(constraint.label_selector), True
+
+
+def required_pod_affinity(spec: PodSpec) -> Sequence[PodAffinityTerm]:
+    """Return the terms that select the pods without which a pod cannot be scheduled."""
+    affinity = spec.affinity.pod_affinity if spec.affinity else None
+    return affinity.required if affinity else ()

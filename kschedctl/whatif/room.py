@@ -5,11 +5,13 @@ The pod's FailedScheduling event cannot tell, because it has only the first reas
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Container, Hashable, Iterable, Sequence
 from typing import TypeAlias
 
 import numpy as np
 
+from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -47,6 +49,15 @@ def shortages_by_pod(pods: Iterable[TrackedPod], session: Session) -> dict[str, 
         if by_class[index]:
             shortages[pod.name] = by_class[index]
     return shortages
+
+
+def requests_of(pods: Iterable[TrackedPod]) -> Counter[str]:
+    """Add up what some admitted pods request, in the scheduler's units, with one pod slot for each."""
+    total = Counter[str]()
+    for pod in pods:
+        requests = pod_requests((pod.record or pod).pod.spec)
+        total.update({name: to_saturated_units(name, quantity) for name, quantity in requests.items()}, pods=1)
+    return total
 
 
 def current_rejections(pod: PodRecord, session: Session, nodes: Mask) -> Rejections:

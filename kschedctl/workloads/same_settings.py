@@ -26,8 +26,10 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import CsiDriver, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.template_digest import normalized
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.utilization import defaulted_metrics
 from kschedctl.workloads.workload import replica_count
 
 _NOT_SETTINGS: Final = ("api_version", "kind", "metadata", "status")
@@ -56,6 +58,8 @@ def _settings(obj: TopLevel) -> object:
         return list(map(_bounds, obj.spec.limits))
     if isinstance(obj, ResourceQuota):
         return _amounts(obj.spec.hard), replace(obj.spec, hard={})
+    if isinstance(obj, HorizontalPodAutoscaler):
+        return replace(obj.spec, metrics=defaulted_metrics(obj), target_cpu_utilization_percentage=None)
     settings = {name: value for name, value in asdict(obj).items() if name not in _NOT_SETTINGS}
     if defaults := _DEFAULTS.get(type(obj)):
         settings = asdict(settings["spec"]) if "spec" in settings else settings

@@ -107,6 +107,11 @@ def _target_amount(metric: ResourceMetric) -> int:
     return metric.target.average_utilization or parse_quantity(metric.target.average_value or 0).milli_value()
 
 
+def defaulted_metrics(autoscaler: HorizontalPodAutoscaler) -> tuple[AutoscalerMetric, ...]:
+    """Return the metrics of an HPA as the API server stores them in autoscaling/v2."""
+    return autoscaler.spec.metrics or tuple(AutoscalerMetric(resource=target) for target in _targets(autoscaler))
+
+
 def _targets(autoscaler: HorizontalPodAutoscaler) -> Iterator[ResourceMetric]:
     spec = autoscaler.spec
     if spec.target_cpu_utilization_percentage or not spec.metrics:

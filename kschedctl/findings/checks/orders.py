@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod
     from kschedctl.simulation.api_state import ApiState
     from kschedctl.whatif.disruption.drain import DrainSimulation
+    from kschedctl.whatif.risks.failure_tolerance import FatalFailure
     from kschedctl.whatif.simulate import SimulationResult
 
 ORDER_DEPENDENT = register(
@@ -68,6 +69,10 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         yield FAIL_MODE_ASSUMED.finding(
             "the pods come back only if something deletes the failed nodes from the cluster",
             evidence=[as_sentence(f"If the failed nodes stay unreachable, {repeats.problem_if_unreachable}")],
+        )
+    if repeats.loss_change is not None:
+        yield ORDER_DEPENDENT.finding(
+            "depending on timing, this change makes a failure of nodes worse", evidence=repeats.loss_change.sentences()
         )
     if (comparison := repeats.comparison) is None:
         yield from cut_findings(repeats.cuts)
@@ -112,38 +117,70 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
     """Report a failure that the cluster survives only in the default mode."""
     if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
         return
-    simulator = disruptions.result.simulator
+    if disruptions.restarted is None:
+        if failure := _failure_of_question(disruptions):
+            yield _needs_deleted_node(failure, Weight.UNKNOWN)
+        return
     for workloads, weight in _by_weight_of_a_lost_pod(disruptions):
-        with simulator.fork() as fork:
+        with disruptions.result.simulator.fork() as fork:
             if weight is Weight.NOTE:  # the verdict does not rest on what autoscalers assume in these trials
                 fork.api_state.scale_up.unmodeled = []
             failure = disruptions.survival.fatal_only_if_unreachable(
                 fork, is_survived=disruptions.is_survived, workloads=workloads
             )
         if failure:
-            pending = sorted({tracked_pod.workload for tracked_pod in failure.pending})
-            problem = f"If {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}"
-            yield FAIL_MODE_ASSUMED.finding(
-                f"pods of {titles_of(pending)} come back only if something deletes the failed node from the cluster",
-                pending,
-                evidence=[as_sentence(problem)],
-                weight=weight,
-            )
+            yield _needs_deleted_node(failure, weight)
             return
 
 
-def _by_weight_of_a_lost_pod(disruptions: Disruptions) -> Iterator[tuple[set[WorkloadKey] | None, Weight]]:
-    """Yield the workloads that fail the question if a node's pods are not replaced, and then the others.
+def _needs_deleted_node(failure: FatalFailure, weight: Weight) -> Finding:
+    pending = sorted({tracked_pod.workload for tracked_pod in failure.pending})
+    problem = f"If {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}"
+    return FAIL_MODE_ASSUMED.finding(
+        f"pods of {titles_of(pending)} come back only if something deletes the failed node from the cluster",
+        pending,
+        evidence=[as_sentence(problem)],
+        weight=weight,
+    )
 
-    For `check`, it is by design that one of several replicas waits for its node. Nor is the mode in doubt for a node
-    of a cloud pool, since the provider removes a failed instance and its Node object.
-    """
-    if disruptions.restarted is None:
-        yield None, Weight.UNKNOWN
-        return
+
+def _cloud_nodes(api_state: ApiState) -> frozenset[str]:
+    """Return the nodes whose fail mode is not in doubt. The provider removes a failed instance and its Node object."""
+    return frozenset(node.name for node in api_state.nodes if is_in_cloud_pool(node))
+
+
+def _failure_of_question(disruptions: Disruptions) -> FatalFailure | None:
+    """Return a failure that depends on the mode. A change answers only for node failures that did not before it."""
     api_state = disruptions.result.api_state
-    workloads = set(disruptions.restarted).difference(disruptions.excused)
-    unmanaged = {node.name for node in api_state.nodes if not is_in_cloud_pool(node)}
+    reach = disruptions.reach
+    tolerance = replace(
+        disruptions.survival, unreached=_cloud_nodes(api_state).union(reach.spared_nodes if reach else ())
+    )
+    workloads = set(map(api_state.workload_of, api_state.pods)) if reach else None
+    while True:
+        with disruptions.result.simulator.fork() as fork:
+            failure = tolerance.fatal_only_if_unreachable(
+                fork, is_survived=disruptions.is_survived, workloads=workloads
+            )
+        if failure is None or failure.zones or reach is None or workloads is None:
+            return failure
+        tolerance = replace(tolerance, zones=0)
+        for key in sorted({pod.workload for pod in failure.pending}):
+            if not tolerance.fatal_only_if_unreachable(
+                reach.impact.before.simulator, is_survived=True, workloads={key}
+            ):
+                return replace(failure, pending=tuple(pod for pod in failure.pending if pod.workload == key))
+            workloads.remove(key)
+
+
+def _by_weight_of_a_lost_pod(disruptions: Disruptions) -> Iterator[tuple[set[WorkloadKey], Weight]]:
+    """Yield the workloads that fail `check` if a node's pods are not replaced, and then the others.
+
+    It is by design that one of several replicas waits for its node.
+    """
+    api_state = disruptions.result.api_state
+    workloads = set(disruptions.restarted or ()).difference(disruptions.excused)
+    unmanaged = {node.name for node in api_state.nodes} - _cloud_nodes(api_state)
     failing = set()
     for key in workloads if RiskEffect.DOWN.rank <= disruptions.fail_on.rank else ():
         hosts = {pod.spec.node_name for pod in api_state.descendant_pods(key)}

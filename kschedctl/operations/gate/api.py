@@ -73,6 +73,7 @@ def gate(
     survive_zones: int = 0,
     except_pinned: bool = False,
     max_utilization: Mapping[str, float] | None = None,
+    only_new: bool = False,
 ) -> Gate:
     """Run scenarios and check their expectations. An error in one scenario does not stop the others.
 
@@ -95,9 +96,11 @@ def gate(
         except_pinned: In those failures, pods that are pinned to what is lost may stay pending.
         max_utilization: Every scenario must also keep the requests in each pool within these percentages, as in
             `{"cpu": 80}`.
+        only_new: Fail only for what the manifests and changes make worse than it is in the cluster. A `base` takes
+            the place of the cluster in that comparison.
 
     Raises:
-        UsageError: There is nothing to check, or `base` has no `manifests`.
+        UsageError: There is nothing to check, or nothing to compare for `base` or `only_new`.
         InputError: A scenario file is invalid. No scenario is run.
         InputErrors: There are several such problems.
     """
@@ -115,6 +118,8 @@ def gate(
         raise UsageError("nothing to check", hint=hint)
     if base and not manifests:
         raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
+    if only_new and not (files or manifests or shared.changes):
+        raise UsageError("--only-new requires manifests or changes", hint="Pass the release, as in gate release.yaml.")
     if files:
         scenarios = load_scenarios(files, stdin)
     elif manifests or shared.changes:
@@ -148,7 +153,9 @@ def gate(
                 question = replace(question, changes=[*question.changes, *fix], change_texts=None)
                 cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
             progress = observer if fix is None else SILENT
-            return run_scenario(effective, question, cluster, stdin_stream.reopen, progress, workers, unused_paths)
+            return run_scenario(
+                effective, question, cluster, stdin_stream.reopen, progress, workers, unused_paths, only_new=only_new
+            )
         except KschedError as error:
             return ScenarioRun(scenario_error_result(scenario, error))
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from functools import cached_property
+from functools import cached_property, partial
+from itertools import filterfalse
 from typing import Final
 
 from msgspec import Struct
@@ -13,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
 from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
+from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.finding import Finding, unknown_if
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.findings.wording import titles_of
@@ -29,10 +31,12 @@ from kschedctl.operations.simulate.api import (
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import change_alone, new_template_keys, unchanged_keys
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import cluster_changes
-from kschedctl.whatif.scenarios.baseline import compare
-from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
+from kschedctl.whatif.live_revision import deployed_keys, live_revision, with_live_cron_jobs
+from kschedctl.whatif.scenarios.baseline import only_own_violations, own_violations_first
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
@@ -46,14 +50,24 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.workload import user_facing_key
 
-_DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
+_CAPACITY_RULES: Final = ("survives", "drainable", "upgradable", "max-utilization")
 """The rules that mean the same for a cluster without manifests."""
-_CLUSTER_RULES: Final = (*_DISRUPTION_RULES, "max-pending", "no-preemption", "headroom", "max-utilization")
+_CLUSTER_RULES: Final = (*_CAPACITY_RULES, "max-pending", "no-preemption", "headroom")
 """The rules whose failure a cluster can show by itself."""
 _LASTING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 """The workloads that a snapshot has once they are applied. Jobs expire, and custom resources are not read."""
 _HELM_FAILURES: Final = ("object-exists", "apply-rejected", "helm-wait-times-out")
 """The unknowns with which every upgrade of a Helm release may fail, whatever it changes."""
+_GAPS_IN_TEST: Final = (
+    "collection-error",
+    "fail-mode-assumed",
+    "kind-absent",
+    "kind-missing",
+    "kind-not-stored",
+    "nodes-without-zone",
+    "not-judged",
+)
+"""The unknowns about the input or the options. They weaken the result of both sides, so neither excuses the other."""
 _CAUSED_BY_DRIFT: Final = ("apply-conflict",)
 """The blockers that arose after the base revision was deployed. The next apply fails, whatever it changes."""
 
@@ -68,7 +82,10 @@ def optional_check(observer: Observer, name: str) -> Iterator[None]:
 
 
 class Baseline(Struct, frozen=True, dict=True):
-    """A scenario without the change. A base revision gets the scenario's changes too, since they are not its own."""
+    """A scenario without the change. A base revision gets the scenario's changes too, since they are not its own.
+
+    With a `base` or with `only_new`, the scenario fails only for what the change makes worse.
+    """
 
     cluster: Cluster
     question: SimulationQuestion
@@ -77,6 +94,12 @@ class Baseline(Struct, frozen=True, dict=True):
     base: ManifestSet | None
     observer: Observer
     workers: Workers
+    only_new: bool = False
+
+    @property
+    def judges_change(self) -> bool:
+        """Whether a failure is excused if the change is not to blame for it."""
+        return (self.base is not None or self.only_new) and self._context is not None
 
     def inputs(self, manifests: ManifestSet) -> ScenarioInputs:
         """Return what it takes to simulate the scenario with these manifests."""
@@ -84,66 +107,60 @@ class Baseline(Struct, frozen=True, dict=True):
         spec = simulation_spec(self.question, manifests)
         return ScenarioInputs(self.cluster.session, options, spec)
 
-    def check(self, result: SimulationResult) -> tuple[list[ExpectationResult], Impact | None]:
-        """Check the expectations after the change, and return what it does. With a base, only its own faults fail."""
-        impact = None if self._context is None else Impact(self._context.result, result)
-        is_excusable = impact is not None and self.base is not None
-        results = check_expectations(
-            self.expectations,
-            result,
-            self.release,
-            self.inputs(self.release),
-            self.observer,
-            self.workers,
-            max_findings=None if is_excusable else MAX_FINDINGS,  # the omitted ones might be the new ones
+    def check(self, result: SimulationResult) -> tuple[list[ExpectationResult], Comparison | None]:
+        """Check the expectations after the change, and compare the results with those before it."""
+        inputs = self.inputs(self.release)
+        check = partial(
+            check_expectations, self.expectations, result, self.release, observer=self.observer, workers=self.workers
         )
-        return self._compared(results, impact), impact
-
-    def _compared(self, results: Sequence[ExpectationResult], impact: Impact | None) -> list[ExpectationResult]:
-        return [
-            compare(
-                result,
-                next((other for other in self._results(result.rule) if other.field == result.field), None),
-                is_base_revision=self.base is not None,
-                may_need_more=impact.may_need_more,
-                required=impact.retried | self._required_keys if result.rule == "schedulable" else (),
-            )
-            if impact is not None and result.findings and (self.base is not None or result.rule in _DISRUPTION_RULES)
-            else result
-            for result in results
-        ]
+        if self._context is None:
+            return check(inputs), None
+        impact = Impact(self._context.result, result)
+        required = impact.retried | self._required_keys if self.judges_change else ()
+        comparison = Comparison(impact, inputs, self._results, required)
+        if not self.judges_change:
+            marked = (comparison.marked(each) if each.rule in _CAPACITY_RULES else each for each in check(inputs))
+            return list(map(own_violations_first, marked)), comparison
+        # Any omitted violation might be a new one.
+        results = check(replace(inputs, spared_nodes=comparison.reach.spared_nodes), max_findings=None)
+        return [only_own_violations(comparison.marked(each)) for each in results], comparison
 
     def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
-        """Return the blockers and unknowns that the base revision has too, unless an unknown is about the change."""
+        """Return the blockers and unknowns that the baseline has too, unless an unknown is about the change."""
         caveats = [caveat for caveat in caveats if caveat.may_change_answer and not caveat.accepted]
-        if self.base is None or self._context is None or not caveats:
+        if not (self.judges_change and caveats):
             return []
-        cluster_input = self.cluster.input
-        result = self._context.result
+        assert self._context is not None
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
-        scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes)
-        premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
-        base_caveats = [*premises, *self._caveats_of_base]
+        scenario = CheckedScenario(self.cluster.input, self._context.result, self.expectations, outcomes)
+        of_trials = self.cluster.caveats(scenario)
+        premises = [*self.cluster.summary.caveats, *filterfalse(_is_doubt_about_cluster, of_trials)]
+        base_caveats = [*self.cluster.summary.caveats, *of_trials, *self._caveats_of_base]
         identities = set(map(_identity, base_caveats))
         base_claims = _claims(*base_caveats)
-        unchanged = unchanged_keys(self.base, self.release)
+        unchanged = self._unchanged_keys
         changed = self.changed_keys
+        has_changes = bool(changed or (self.base is None and self.question.changes))
 
         def is_in_base(caveat: Caveat) -> bool:
             # A message may list lines or other objects, which the change moves or removes.
             is_same = _claims(caveat) <= base_claims and changed.isdisjoint(_keys(caveat))
             is_same &= bool(_keys(caveat)) or not caveat.blocks
             is_about_orders = caveat.code in ("order-dependent", "not-fully-checked")
-            return is_same or _identity(caveat) in identities or (is_about_orders and not changed)
+            return is_same or _identity(caveat) in identities or (is_about_orders and not has_changes)
 
         def is_about_change(caveat: Caveat) -> bool:
             claims = {claim for claim in _claims(caveat) if claim[-1] not in unchanged}
             if not claims or not changed.isdisjoint(_keys(caveat)):
                 return bool(claims)
             own_caveats = self._caveats_of_change
-            return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
+            return own_caveats is None or not claims.isdisjoint(
+                _claims(*own_caveats, *(premises if has_changes else ()))
+            )
 
         def is_excused(caveat: Caveat) -> bool:
+            if self.base is None and caveat.stage == "apply" and not unchanged.isdisjoint(_keys(caveat)):
+                return False  # the manifest may differ from the live object in a field that is not stored
             if caveat.blocks and caveat.stage == "apply" and not changed.isdisjoint(_keys(caveat)):
                 return False  # the change itself is refused
             if caveat.code in _CAUSED_BY_DRIFT and not self._scope.is_helm:
@@ -172,9 +189,14 @@ class Baseline(Struct, frozen=True, dict=True):
         The input does not show why it is not deployed. The snapshot may be old, or this change may resume a sync.
         """
         failing = _failing(results, excused)
-        rules = dict.fromkeys(result.rule for result in results if result.excused and result.rule in _CLUSTER_RULES)
-        live = replace(self, base=ManifestSet())
-        if not (failing or rules) or self._context is None or live._context is None:
+        rules = {result.rule for result in results if result.is_relative and result.rule in _CLUSTER_RULES}
+        if self.base is None or self._context is None or not (failing or rules):
+            return
+        changes = self._changes_for(self.base)
+        live = replace(
+            self, release=self.base, base=ManifestSet(), question=replace(self.question, pruned=(), changes=changes)
+        )
+        if live._context is None:
             return
         drift = Impact(live._context.result, self._context.result)
         # One that the cluster lacks has no pods to lose, and released pipelines rely on its being excused.
@@ -185,9 +207,11 @@ class Baseline(Struct, frozen=True, dict=True):
             yield BASE_NOT_DEPLOYED.finding(
                 text, keys, place=self.release.locate_field(keys[0]), weight=unknown_if(is_live)
             )
-        for rule in rules if drift.workloads or drift.other_objects else ():
-            if not all(result.passed for result in live._compared(self._results(rule), drift)):
-                yield BASE_NOT_DEPLOYED.finding(f"{rule} fails in the base revision, which is not deployed")
+        if rules and (drift.workloads or drift.other_objects):
+            comparison = Comparison(drift, live.inputs(self.base), live._results)
+            for rule in sorted(rules):
+                if not all(only_own_violations(comparison.marked(each)).passed for each in self._results(rule)):
+                    yield BASE_NOT_DEPLOYED.finding(f"{rule} fails in the base revision, which is not deployed")
 
     def _not_failing_yet(self, drift: Impact) -> set[WorkloadKey]:
         """Return the workloads that applying the base would change, unless they already lack as much as they would."""
@@ -207,14 +231,15 @@ class Baseline(Struct, frozen=True, dict=True):
         self, results: Sequence[ExpectationResult], caveats: Sequence[Caveat], excused: Sequence[Caveat]
     ) -> Iterator[Finding]:
         """Report how the failure of the base revision may decide the next upgrade of its Helm release."""
-        if self.base is None or self._context is None or not self._scope.is_helm:
+        if not (self.judges_change and self._scope.is_helm):
             return
         passes = all(result.passed for result in results) and all(
             caveat in excused for caveat in caveats if caveat.blocks
         )
         if passes:
             yield from self._doubts_about_upgrade(_failing(results, excused), caveats)
-        yield from self._doubts_about_pruning(caveats, passes=passes)
+        if self.base is not None:
+            yield from self._doubts_about_pruning(caveats, passes=passes)
 
     def _doubts_about_upgrade(self, failing: set[WorkloadKey | None], caveats: Sequence[Caveat]) -> Iterator[Finding]:
         """Report why Helm may fail a change that passes. `failing` are the workloads that were excused."""
@@ -253,14 +278,16 @@ class Baseline(Struct, frozen=True, dict=True):
     def _passes(self, known: Sequence[Caveat]) -> bool:
         """Return whether the change passes in every order of events, without an unknown beyond `known`."""
         result = simulate_without_report(self.cluster, self.question, self.release)
-        results, _ = self.check(result)
+        results, comparison = self.check(result)
         caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, self.release))
         codes = {caveat.code for caveat in known if caveat.is_open}
         problems = [caveat for caveat in caveats if caveat.blocks or (caveat.is_open and caveat.code not in codes)]
         if self.excused(problems) != problems or not all(result.passed for result in results):
             return False
-        repeats = repeat_scenario(self.inputs(self.release), self.expectations, self.release, result, results)
-        return not any(repeat.comparison for repeat in repeats)
+        repeats = repeat_scenario(
+            self.inputs(self.release), self.expectations, self.release, result, results, comparison
+        )
+        return not any(repeat.comparison and not repeat.is_shared for repeat in repeats)
 
     @cached_property
     def _scope(self) -> ReleaseScope:
@@ -269,26 +296,30 @@ class Baseline(Struct, frozen=True, dict=True):
     @cached_property
     def _required_keys(self) -> set[WorkloadKey]:
         """The workloads that need new pods for the change to take effect. Nothing excuses their failure."""
-        edited = new_template_keys(self.base, self.release) if self.base else ()
+        edited = new_template_keys(self.base, self.release) if self.base else self.changed_keys
         return self._scope.hooks.union(edited, map(user_facing_key, self.release.restarted))
 
     @cached_property
     def _caveats_of_base(self) -> list[Caveat]:
         assert self._context is not None
-        return self.cluster.caveats(SettledCluster(self.cluster.input, self._context.result, self.base))
+        return self.cluster.caveats(SettledCluster(self.cluster.input, self._context.result, self._context.release))
 
     @cached_property
     def changed_keys(self) -> set[WorkloadKey]:
         """The objects that the change adds, edits, restarts or removes."""
-        unchanged = unchanged_keys(self.base, self.release) if self.base else set()
         objects = (*self.release.objects, *self.release.restarted, *self.question.pruned)
-        return set(map(user_facing_key, objects)) - unchanged
+        return set(map(user_facing_key, objects)) - self._unchanged_keys
+
+    @cached_property
+    def _unchanged_keys(self) -> set[WorkloadKey]:
+        if self.base is not None:
+            return unchanged_keys(self.base, self.release)
+        return deployed_keys(self.release, self.cluster.records.store) if self.only_new else set()
 
     @cached_property
     def _caveats_of_change(self) -> list[Caveat] | None:
         """What applying only the changed objects gives. That attributes a finding which names none of them."""
-        assert self.base is not None
-        manifests = change_alone(self.release, unchanged_keys(self.base, self.release))
+        manifests = change_alone(self.release, self._unchanged_keys)
         if not (manifests.objects or manifests.restarted or self.question.pruned or self.question.changes):
             return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))  # only pending pods would run
         with optional_check(self.observer, "the simulation of the change alone"):
@@ -303,13 +334,21 @@ class Baseline(Struct, frozen=True, dict=True):
         question = replace(self.question, pruned=(), changes=changes)
         return applicable_changes(self.cluster.session, simulation_spec(question, manifests))
 
+    @property
+    def _added_nodes(self) -> list[Change]:
+        """The nodes that are added for a release. The next snapshot has them, so they must not excuse its growth."""
+        is_release = self.only_new and self.release.raw_input is not None
+        return [change for change in self.question.changes if is_release and isinstance(change, AddNode)]
+
     @cached_property
     def _context(self) -> CheckContext | None:
         if self.base is None and self.release.raw_input is None and not self.question.changes:
             return None
-        manifests = self.base or ManifestSet()
+        store = self.cluster.records.store
+        manifests = self.base or (live_revision(self.release, store) if self.only_new else ManifestSet())
+        manifests = with_live_cron_jobs(manifests, self.release, store)
         with optional_check(self.observer, "the comparison with the state before the change"):
-            changes = () if self.base is None else self._changes_for(manifests)
+            changes = self._added_nodes if self.base is None else self._changes_for(manifests)
             question = replace(self.question, pruned=(), changes=changes)
             result = simulate_without_report(self.cluster, question, manifests)
             inputs = replace(self, question=question).inputs(manifests)
@@ -329,6 +368,13 @@ class Baseline(Struct, frozen=True, dict=True):
             with optional_check(self.observer, f"the comparison of {rule} before the change"), suppress(UsageError):
                 results.extend(expectation_types()[rule].run(self._context))
         return self._results_by_rule.get(rule, [])
+
+
+def _is_doubt_about_cluster(caveat: Caveat) -> bool:
+    """Return whether a finding about losses or drains concerns what some objects do, and not a gap in the test."""
+    if caveat.code == CONTROL_PLANE_LOST.id:
+        return True
+    return bool(_keys(caveat)) and caveat.code not in _GAPS_IN_TEST
 
 
 def _failing(results: Sequence[ExpectationResult], excused: Sequence[Caveat]) -> set[WorkloadKey | None]:

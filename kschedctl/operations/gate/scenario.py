@@ -11,14 +11,15 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.advice.fix import Fix
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.base import BlockedWorkload, key_of_named
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.subjects import CheckedScenario, NodeAutoscaling
-from kschedctl.observer import Observer
+from kschedctl.findings.subjects import CheckedScenario, NodeAutoscaling, RepeatedQuestion
+from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.gate.baseline import Baseline, optional_check
 from kschedctl.operations.gate.revisions import Revisions, read_revisions
-from kschedctl.operations.gate.scenario_orders import repeat_scenario
+from kschedctl.operations.gate.scenario_orders import repeat_scenario, without_trials
 from kschedctl.operations.gate.sources import repository_sources
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.inputs.unrelated_pods import may_be_awaited_by_drain, with_unrelated_pods
@@ -42,9 +43,12 @@ from kschedctl.reports.gate.model import Gate, ScenarioResult, ScenarioVerdict
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
-from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
 from kschedctl.whatif.scenarios.scenario import Scenario, default_scenario
 from kschedctl.whatif.scenarios.values import Expectations
@@ -72,7 +76,7 @@ class _Evaluation(Struct, frozen=True):
     run: SimulationRun
     outcomes: Sequence[ExpectationResult]
     blocked_by_drains: Sequence[BlockedWorkload]
-    impact: Impact | None
+    comparison: Comparison | None
     verdict: ScenarioVerdict
 
 
@@ -84,6 +88,8 @@ def run_scenario(
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
+    *,
+    only_new: bool = False,
 ) -> ScenarioRun:
     """Run a scenario. `unused_paths` are the command's manifests that no scenario reads.
 
@@ -99,19 +105,23 @@ def run_scenario(
         release = with_unchanged_resources(revisions.base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(revisions.base, release))
     cluster = _with_unrelated_pods(PreparedSimulation(cluster, question, release), scenario.expectations)
-    baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers)
+    baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers, only_new)
 
     evaluation = _evaluate(scenario, baseline, revisions, unused_paths)
     verdict = evaluation.verdict
     impact = None
-    if evaluation.impact is not None:
-        margins = _margins(evaluation.impact, scenario.expectations, evaluation.outcomes, observer)
-        impact = change_impact(evaluation.impact, margins, release)
+    if evaluation.comparison is not None:
+        reach = evaluation.comparison.reach
+        margins = _margins(reach, scenario.expectations, evaluation.outcomes, observer)
+        impact = change_impact(reach.impact, margins, release)
     diagnosis = ScenarioDiagnosis(verdict.simulation) if verdict.passed else _diagnose(baseline, evaluation)
+    if cluster.options.fixes and _asks_for_too_much(evaluation):
+        with fix_errors():
+            diagnosis = _with_largest_size(diagnosis, scenario, baseline, evaluation)
 
     report = scenario_report(scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact)
     sources = repository_sources(scenario, verdict, impact, release, open_stdin, report.causes)
-    report = replace(report, repository_sources=list(sources))
+    report = replace(report, repository_sources=list(sources), only_new=baseline.judges_change)
     if fixes := diagnosis.fixes:
         from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
 
@@ -150,18 +160,22 @@ def _evaluate(
     release = baseline.release
     expectations = baseline.expectations
     run = simulate_with_report(cluster, baseline.question, release, will_drain=expectations.evicts_pods, repeats=False)
-    outcomes, impact = baseline.check(run.result)
+    outcomes, comparison = baseline.check(run.result)
     if not all(outcome.passed for outcome in outcomes):
         announce_failure(cluster, baseline.observer)
     base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
+    judged = comparison if baseline.judges_change else None
+    repeats = list(repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes, judged))
+    reach = judged.reach if judged else None
     summary = cluster.checked(
         _without_unrelated_doubt(baseline, run, outcomes),
-        CheckedScenario(cluster.input, run.result, expectations, outcomes, unused_paths, base_error),
-        *repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes),
+        CheckedScenario(cluster.input, run.result, expectations, outcomes, unused_paths, base_error, reach),
+        *(RepeatedQuestion(cuts=repeat.cuts) if repeat.is_shared else repeat for repeat in repeats),
     )
     outcomes, blocked_by_drains = _explain_drains(baseline, run.result, outcomes)
     outcomes = [_explain_preemptions(baseline, run.result, outcome) for outcome in outcomes]
     counted, excused = _split_caveats(baseline, summary.caveats, outcomes, revisions.shared_problems)
+    excused += cluster.caveats(*(repeat for repeat in repeats if repeat.is_shared))
     has_release = release.raw_input is not None or baseline.base is not None
     if has_release and cluster.omissions.incomplete_workloads and all(outcome.passed for outcome in outcomes):
         from kschedctl.operations.gate.missing_pods import with_harmless_gaps_as_notes  # few inputs lack pods
@@ -169,7 +183,7 @@ def _evaluate(
         counted = with_harmless_gaps_as_notes(baseline, counted)
     simulation = replace(run.report, cluster=replace(summary, caveats=counted))
     verdict = scenario_verdict(scenario, outcomes, simulation, release, excused)
-    return _Evaluation(run, outcomes, blocked_by_drains, impact, verdict)
+    return _Evaluation(run, outcomes, blocked_by_drains, comparison, verdict)
 
 
 def _explain_preemptions(
@@ -236,13 +250,14 @@ def _split_caveats(
 
 
 def _margins(
-    impact: Impact, expectations: Expectations, results: Sequence[ExpectationResult], observer: Observer
+    reach: ChangeReach, expectations: Expectations, results: Sequence[ExpectationResult], observer: Observer
 ) -> list[LostMargin]:
     """Return the lost margins. They mean nothing while the change leaves pods without a node."""
+    impact = reach.impact
     is_retried_in_vain = impact.after.spec.retries_refused and impact.after.not_created
     if impact.after.succeeds or (all(result.passed for result in results) and not is_retried_in_vain):
         with optional_check(observer, "the search for lost margins"):
-            return list(lost_margins(impact, expectations))
+            return list(lost_margins(reach, expectations))
     return []
 
 
@@ -278,6 +293,52 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
             )
             blocked = [without_failed_advice(entry, advice) for entry in blocked]
     return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
+
+
+def _asks_for_too_much(evaluation: _Evaluation) -> bool:
+    """Return whether a change uses up spare capacity, and no failure would remain without it."""
+    failed = [outcome for outcome in evaluation.outcomes if not outcome.passed]
+    if evaluation.comparison is None or any(each.is_excusable for outcome in failed for each in outcome.findings):
+        return False
+    return any(outcome.rule in ("survives", "max-utilization") for outcome in failed)
+
+
+def _with_largest_size(
+    diagnosis: ScenarioDiagnosis, scenario: Scenario, baseline: Baseline, evaluation: _Evaluation
+) -> ScenarioDiagnosis:
+    """Put a smaller release that passes beside the first fix, unless that corrects a mistake."""
+    from kschedctl.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
+    from kschedctl.operations.gate.largest_size import largest_size_fixes
+    from kschedctl.operations.shared.fixes.questions import definitions_of
+
+    leading = [fix for fix in diagnosis.fixes[:1] if fix.is_complete]
+    if any(fix.kinds[0] in MISTAKE_KINDS for fix in leading):
+        return diagnosis
+    cluster = baseline.cluster.with_options(replace(baseline.cluster.options, fixes=False))
+
+    def edited(changes: Sequence[Change]) -> Baseline:
+        release = with_patches(baseline.release, changes, cluster.pod_templates)
+        return replace(baseline, cluster=cluster, release=release, observer=SILENT)
+
+    def ask_briefly(changes: Sequence[Change]) -> FixOutcome:
+        trial = replace(edited(changes), expectations=without_trials(baseline.expectations))
+        outcomes, _ = trial.check(simulate_without_report(cluster, trial.question, trial.release))
+        return FixOutcome() if all(outcome.passed for outcome in outcomes) else NO_BETTER
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        trial = edited(changes)
+        verdict = _evaluate(scenario, trial, Revisions(trial.release), ()).verdict
+        doubts = {caveat.code for caveat in verdict.simulation.cluster.caveats if caveat.is_open}
+        return FixOutcome() if verdict.passed and "order-dependent" not in doubts else NO_BETTER
+
+    assert evaluation.comparison is not None
+    blocked = [key_of_named(entry.workload) for entry in diagnosis.blocked]
+    definitions = definitions_of(cluster, baseline.release)
+    sizes = largest_size_fixes(evaluation.comparison.impact, definitions, ask, ask_briefly, blocked)
+    if not sizes:
+        return diagnosis
+    fixes = [*leading, *sizes, *diagnosis.fixes[len(leading) :]]
+    return replace(diagnosis, fixes=[fix for fix in fixes if fix is sizes[0] or fix.kinds != [FixKind.UNDO]])
 
 
 def _search_since(baseline: Baseline, evaluation: _Evaluation, blocked: Sequence[Blocked]) -> SinceResult:

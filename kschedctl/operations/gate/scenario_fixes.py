@@ -67,7 +67,7 @@ def scenario_advice(
         changed = replace(
             baseline, cluster=cluster.with_session(trial.session), question=question, release=trial.release
         )
-        if result is not first and baseline.base is not None:
+        if result is not first and baseline.judges_change:
             results, _ = changed.check(result)
         elif result is not first:  # nothing is excused, so the first failures are enough
             inputs = changed.inputs(trial.release)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -10,7 +11,9 @@ from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.operations.shared.orders import repeat_question
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scenarios.baseline import only_own_violations
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -18,29 +21,13 @@ from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.manifest_set import ManifestSet
 
-_PLACEMENT_RULES = (
-    ExpectationRule.ON_NODES,
-    ExpectationRule.SPREAD,
-    ExpectationRule.HEADROOM,
-    ExpectationRule.MAX_UTILIZATION,
-)
+_USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
+_PLACEMENT_RULES = (ExpectationRule.ON_NODES, ExpectationRule.SPREAD, *_USAGE_RULES)
 
 
-def repeat_scenario(
-    inputs: ScenarioInputs,
-    expectations: Expectations,
-    manifest_set: ManifestSet,
-    first: SimulationResult,
-    outcomes: Sequence[ExpectationResult],
-) -> Iterator[RepeatedQuestion]:
-    """Repeat the release, and the drains and failures that the cluster came through narrowly.
-
-    `first` and `outcomes` are the results in the order of the input.
-    """
-    session = inputs.base_session
-    options = inputs.options
-    # Expectations that run many trials or a search would take too long to repeat as a whole.
-    direct_expectations = replace(
+def without_trials(expectations: Expectations) -> Expectations:
+    """Drop the expectations that run many trials or a search, and so take too long to repeat as a whole."""
+    return replace(
         expectations,
         survives_nodes=0,
         survives_zones=0,
@@ -50,15 +37,33 @@ def repeat_scenario(
         cost=None,
         growth=(),
     )
+
+
+def repeat_scenario(
+    inputs: ScenarioInputs,
+    expectations: Expectations,
+    manifest_set: ManifestSet,
+    first: SimulationResult,
+    outcomes: Sequence[ExpectationResult],
+    comparison: Comparison | None = None,
+) -> Iterator[RepeatedQuestion]:
+    """Repeat the release, and the drains and failures that the cluster came through narrowly.
+
+    `first` and `outcomes` are the results in the order of the input. With a `comparison`, only what the change
+    makes worse is a doubt.
+    """
+    session = inputs.base_session
+    options = inputs.options
+    direct_expectations = without_trials(expectations)
     passes = all(outcome.passed for outcome in outcomes)
 
     def violations(result: SimulationResult) -> dict[object, str]:
         order_inputs = replace(inputs, spec=result.spec)
-        return {
-            (outcome.title, violation.workload): violation.message
-            for outcome in check_expectations(direct_expectations, result, manifest_set, order_inputs)
-            for violation in outcome.findings
-        }
+        results = check_expectations(direct_expectations, result, manifest_set, order_inputs)
+        if comparison is not None and any(each.findings and each.rule in _USAGE_RULES for each in results):
+            mark = comparison.with_result(result).marked
+            results = [only_own_violations(mark(each)) if each.rule in _USAGE_RULES else each for each in results]
+        return {(each.title, violation.workload): violation.message for each in results for violation in each.findings}
 
     first_violations = violations(first)
     # What the scenario passes in spite of, because the base revision has it too, fails no other order either.
@@ -72,11 +77,27 @@ def repeat_scenario(
         reads_placement = any(outcome.rule in _PLACEMENT_RULES for outcome in outcomes)
         question = Question(problem=problem, reads_placement=reads_placement)
         yield repeat_question(question, session, options, first.spec, first)
-    for outcome in outcomes if passes else ():
-        budget = OrderBudget(options.orders)
-        for trial in outcome.tight_trials:
-            question = replace(trial, setup_cycles=len(first.tasks))
-            repeats = repeat_question(question, session, options, inputs.spec, budget=budget)
-            yield repeats
-            if repeats.comparison is not None or repeats.cuts:
-                break
+    if not passes:
+        return
+    if comparison is not None:  # the first order has shown nothing worse, but another may have
+        yield from (RepeatedQuestion(loss_change=change) for change in comparison.worsened_losses())
+    for outcome in outcomes:
+        yield from _repeat_trials(outcome, inputs, len(first.tasks), comparison)
+
+
+def _repeat_trials(
+    outcome: ExpectationResult, inputs: ScenarioInputs, setup_cycles: int, comparison: Comparison | None
+) -> Iterator[RepeatedQuestion]:
+    """Repeat the tight trials of one expectation, until one makes its result uncertain."""
+    budget = OrderBudget(inputs.options.orders)
+    is_shared = partial(comparison.shares_doubt, outcome) if comparison else None
+    for trial in outcome.tight_trials:
+        if comparison is not None and not comparison.needs_repeats(outcome, trial):
+            continue
+        question = replace(trial, setup_cycles=setup_cycles)
+        repeats = repeat_question(
+            question, inputs.base_session, inputs.options, inputs.spec, budget=budget, is_shared=is_shared
+        )
+        yield repeats
+        if repeats.cuts or (repeats.comparison is not None and not repeats.is_shared):
+            return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace as replace_change
 from functools import partial
 from typing import TYPE_CHECKING
@@ -10,7 +11,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.objects.node_pools import is_in_cloud_pool
 from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import VerdictName
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -33,11 +36,12 @@ def repeat_question(
     spec: SimulationSpec,
     first: SimulationResult | None = None,
     budget: OrderBudget | None = None,
+    is_shared: Callable[[OrderComparison], bool] | None = None,
 ) -> RepeatedQuestion:
     """Return what the repeats show, for the checks.
 
     `first` is the result in the order of the input, with `measures_slack`. It is simulated if it is needed. The
-    trials of one check share a `budget`.
+    trials of one check share a `budget`. `is_shared` tells whether the orders disagree without the change too.
     """
     if not can_repeat(session, options, spec):
         return RepeatedQuestion()
@@ -47,6 +51,8 @@ def repeat_question(
     comparison = compare_orders(question, session, options, spec, first, budget=budget)
     is_cut_pass = budget.cuts and not (first and question.problem(first))
     repeated = RepeatedQuestion(cuts=budget.cuts if is_cut_pass else ())
+    if comparison is not None and is_shared is not None and is_shared(comparison):
+        return replace(repeated, comparison=comparison, is_shared=True)
     if comparison is not None:
         fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first())
         repeated = next(
@@ -54,7 +60,7 @@ def repeat_question(
         )
     changes = [
         replace_change(change, mode=FailMode.UNREACHABLE)
-        if isinstance(change, FailDomain) and change.is_mode_assumed
+        if isinstance(change, FailDomain) and change.is_mode_assumed and not _is_cloud_node(change, session)
         else change
         for change in spec.changes
     ]
@@ -62,6 +68,12 @@ def repeat_question(
         return repeated
     (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
     return replace(repeated, problem_if_unreachable=unreachable.problem)
+
+
+def _is_cloud_node(failure: FailDomain, session: Session) -> bool:
+    """Return whether one node of a cloud pool fails. The provider then deletes its Node object."""
+    nodes = [node for node in session.cluster.nodes.objects if node.metadata.labels.get(HOSTNAME) == failure.value]
+    return failure.key == HOSTNAME and len(nodes) == 1 and is_in_cloud_pool(nodes[0])
 
 
 @best_effort

@@ -99,6 +99,9 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
     causes = [_of_workloads(group, subject, blockers) for group in groups]
     causes += late
     failures = list(map(StatedCause, subject.failures))
+    if subject.leads_with_failure:
+        early += failures[:1]
+        del failures[:1]
     return [*early, *causes[:1], *failures[:1], *causes[1:], *failures[1:]]
 
 

@@ -106,6 +106,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
+        leads_with_failure: Whether the first of `failures` precedes the blocked workloads.
         first_obstacle: What the user would run into before any of the causes. It leads the screen of a no.
         overview: Set if the answer leads with a total and a table, and not with one workload.
     """
@@ -125,6 +126,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     allows_for_missing_pods: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()
+    leads_with_failure: bool = False
     first_obstacle: Statement | None = None
     overview: OverviewForm | None = None
 

@@ -49,7 +49,7 @@ from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange
 from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
 from kschedctl.whatif.scenarios.scenario import Scenario
@@ -112,7 +112,7 @@ def scenario_verdict(
     """Describe the violations of a scenario, and locate them in its manifests."""
     hanging = hanging_pods(simulation.cluster)
     results = (_with_hung_drains(result, hanging) for result in expectation_results)
-    expectations = [_expectation_report(scenario, result, manifest_set) for result in results]
+    expectations = [_expectation_report(scenario, result, manifest_set, excused_caveats) for result in results]
     return ScenarioVerdict(expectations, simulation, excused_caveats)
 
 
@@ -258,7 +258,11 @@ def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioRes
     )
 
 
-def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_set: ManifestSet) -> Expectation:
+def _expectation_report(
+    scenario: Scenario, result: ExpectationResult, manifest_set: ManifestSet, excused_caveats: Sequence[Caveat]
+) -> Expectation:
+    # An excused caveat may be about one of the losses.
+    is_relative = result.is_relative or bool(result.tolerance and excused_caveats)
     source = SourcePlace.of(scenario.locate_field("expectations", *result.field))
     return Expectation(
         rule=result.rule.value,
@@ -267,7 +271,9 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
         source=source,
         findings=[_finding_report(finding, result, source, manifest_set) for finding in result.findings],
         excused=[
-            replace(_finding_report(replace(finding, change=None), result, source, manifest_set), change="existing")
+            replace(
+                _finding_report(replace(finding, change=None), result, source, manifest_set), change=finding.change
+            )
             for finding in result.excused
         ],
         next_steps=[*result.next_steps, *_failure_commands(scenario, result)],
@@ -280,11 +286,18 @@ def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_
             stores=list(map(named, result.extent.stores)) if result.extent else [],
         ),
         pinned_obstacles=list(map(named, result.pinned_obstacles)),
-        pools=[
-            CheckedPool(pool.group.pool, list(pool.nodes), pool.resource, pool.usage.requested, pool.usage.allocatable)
-            for pool in result.pools
-        ],
+        pools=list(map(_checked_pool, result.pools)),
+        relative_title=result.relative_title if is_relative else "",
     )
+
+
+def _checked_pool(pool: LimitedPoolUsage) -> CheckedPool:
+    checked = CheckedPool(
+        pool.group.pool, list(pool.nodes), pool.resource, pool.usage.requested, pool.usage.allocatable
+    )
+    if pool.before is None:
+        return checked
+    return replace(checked, requested_before=pool.before.requested, allocatable_before=pool.before.allocatable)
 
 
 def _checked_growth(result: ExpectationResult) -> CheckedGrowth | None:
@@ -324,7 +337,14 @@ def _finding_report(
         facts=[facts[0] + origin_text, *facts[1:]] if facts else [],
         pods=finding.pods,
         parts=[
-            _finding_report(replace(part, change=finding.change), result, source, manifest_set)
+            _finding_report(
+                replace(
+                    part, change=finding.change, is_excusable=finding.is_excusable, loss_change=finding.loss_change
+                ),
+                result,
+                source,
+                manifest_set,
+            )
             for part in finding.parts
         ],
         cause=(root_cause.summary() if finding.failed or finding.drained else root_cause.key())
@@ -341,6 +361,8 @@ def _finding_report(
         failed=list(finding.failed),
         drained=list(finding.drained),
         wording=finding.wording,
+        excusable=finding.is_excusable,
+        loss_change=finding.loss_change,
     )
 
 

@@ -29,6 +29,7 @@ from kschedctl.reports.wording.header import cluster_text
 MAX_CHARACTERS: Final = 60_000
 """GitHub rejects a comment of more than 65,536. The rest is left for what a workflow adds."""
 _MAX_VISIBLE: Final = 10
+_MAX_EXCUSED: Final = 3
 _MAX_FOLDED: Final = 100
 _MAX_ROW_LENGTH: Final = 1_500
 
@@ -45,7 +46,7 @@ def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[Rep
 
 def _one_line(report: Gate, context: DocumentContext) -> str:
     excused_count = len({excused.message for scenario in report.scenarios for excused in scenario.excused})
-    remarks = [f"the base revision already has {plural(excused_count, 'finding')}"] if excused_count else []
+    remarks = [f"{plural(excused_count, 'existing problem')} not counted"] if excused_count else []
     clusters = {cluster_text(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
     remarks += filter(None, clusters if len(clusters) == 1 else ())
     return sentences.NO_EFFECT + (f" ({'; '.join(remarks)})" if remarks else "")
@@ -72,13 +73,11 @@ def _blocks(report: Gate) -> Iterator[Block]:
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
         blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
         yield from _titled(title, blocks)
-        other_rows = sentences.detail_rows(scenario)
+        other_rows = [*sentences.detail_rows(scenario), *sentences.excused_rows(scenario)[:_MAX_EXCUSED]]
         details += _titled(title, [*_expectation_table(scenario), *_facts(other_rows, shown_rows, _MAX_FOLDED)])
     if details:
         excused_count = sum(len(scenario.excused) for scenario in report.failed)
-        suffix = (
-            f", and {plural(excused_count, 'finding')} that the base revision already has" if excused_count else ""
-        )
+        suffix = f" ({plural(excused_count, 'existing problem')} not counted)" if excused_count else ""
         yield Section(f"Details{suffix}", details, is_folded=True)
 
 
@@ -100,11 +99,13 @@ def _clipped(text: str, max_length: int) -> str:
 
 
 def _expectation_table(scenario: ScenarioResult) -> list[Block]:
-    rows = [
-        Row(
-            [Tone.NO if not expectation.passed else Tone.MIXED if expectation.excused else Tone.YES, expectation.title]
-        )
-        for expectation in scenario.expectations
-    ]
+    rows = []
+    for expectation in scenario.expectations:
+        if not expectation.passed:
+            rows.append(Row([Tone.NO, expectation.title]))
+        elif expectation.relative_title:
+            rows.append(Row([Tone.YES, expectation.relative_title]))
+        else:
+            rows.append(Row([Tone.MIXED if expectation.excused else Tone.YES, expectation.title]))
     notes = [f"{sentences.outcome_text(scenario)}."]
     return [Table([Column(""), Column("expectation")], rows, "expectation", notes=notes)] if rows else []

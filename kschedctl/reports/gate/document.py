@@ -105,7 +105,11 @@ def _met_expectations(scenario: ScenarioResult, *, lists_defaults: bool) -> Chec
     expectations = scenario.expectations
     if scenario.is_default and not lists_defaults:
         expectations = [item for item in expectations if item.rule in _RULES_OF_OPTIONS]
-    items = [CheckItem(True, sentences.met_expectation_text(item), []) for item in expectations if not item.excused]
+    items = [
+        CheckItem(True, sentences.met_expectation_text(item), [])
+        for item in expectations
+        if item.relative_title or not item.excused
+    ]
     headline = Headline(sentences.tone(scenario), "" if scenario.is_default else scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), items)
 
@@ -131,7 +135,9 @@ def _impact_tables(scenario: ScenarioResult) -> list[Table]:
 
 def _scenario_blocks(scenario: ScenarioResult) -> Iterator[Block]:
     yield _checklist(scenario)
-    yield FactList.from_pairs([*sentences.detail_rows(scenario), *sentences.scope_rows(scenario)])
+    yield FactList.from_pairs(
+        [*sentences.detail_rows(scenario), *sentences.excused_rows(scenario), *sentences.scope_rows(scenario)]
+    )
     if (simulation := scenario.simulation) is not None:
         yield FactList.from_pairs(("note", note) for note in simulation.background_notes)
     yield from _impact_tables(scenario)
@@ -144,7 +150,8 @@ def _checklist(scenario: ScenarioResult) -> Checklist:
         check_items.append(CheckItem(False, blocker.summary, [(blocker.message, place)]))
     for expectation in scenario.expectations:
         title = sentences.met_expectation_text(expectation)
-        title = f"no worse than the base revision: {title}" if expectation.excused else title
+        if expectation.excused and not expectation.relative_title:
+            title = f"no worse than without this change: {title}"
         text = title if expectation.passed else f"expectation not met: {expectation.title}"
         findings = [
             (violation.message, sentences.place_text(scenario, violation.source)) for violation in expectation.findings

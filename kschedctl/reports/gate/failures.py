@@ -41,6 +41,16 @@ def failing_workloads(scenario: ScenarioResult) -> list[Blocked]:
     return sorted(entries, key=lambda entry: (entry.during is not None, entry.cause.type == "Preempted"))
 
 
+def leads_without_workload(scenario: ScenarioResult) -> bool:
+    """Return whether the release preempts pods or overfills a pool at once, while its own pods all get a node."""
+    if not all(entry.during or entry.cause.type == "Preempted" for entry in failing_workloads(scenario)):
+        return False
+    direct = (each for each in scenario.expectations if each.rule in ("no-preemption", "max-utilization"))
+    has_later_failure = any(entry.during for entry in failing_workloads(scenario))
+    is_own = any(not finding.excusable for expectation in direct for finding in expectation.findings)
+    return has_later_failure and is_own and not scenario.unchanged
+
+
 def findings_about(scenario: ScenarioResult, entry: Blocked) -> list[GateFinding]:
     """Return the findings that a blocked workload explains. Its figures are those of the first."""
     event_rule = _RULE_BY_EVENT.get(entry.during or "")
@@ -95,7 +105,9 @@ def disruption_sentences(scenario: ScenarioResult, entry: Blocked) -> Iterator[s
     failures = dict.fromkeys(" with ".join(finding.failed) for finding in findings if finding.failed != first.failed)
     if failures:
         yield f"{short_name(entry.workload)} would also be short of pods if {_any_of(list(failures))} fails instead."
-    if first.change and not scenario.unchanged and (entry.during or first.change != "new"):
+    if figures := first.loss_change and first.loss_change.sentences():
+        yield from figures
+    elif first.change and not scenario.unchanged and (entry.during or first.change != "new"):
         yield _ORIGINS[first.change]
 
 
@@ -153,7 +165,7 @@ def _statement(scenario: ScenarioResult, expectation: Expectation, finding: Gate
         step = next((NextStep.untested(hint) for hint in hints if hint), None)
         return Statement(text, list(map(as_sentence, facts)), step, location)
     evidence = list(wording.evidence)
-    if finding.change == "worse":
+    if finding.change == "worse" and not expectation.pools:  # a pool has the figures of both sides
         evidence.append(_ORIGINS["worse"])
     if not failing_workloads(scenario):
         evidence += _pending_sentences(scenario, expectation)

@@ -9,6 +9,8 @@ from kschedctl.objects.units import format_sum, format_sums
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
 from kschedctl.reports.layout.output_media import UNLIMITED, RowLimits
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
+from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.scenarios.max_utilization import percent_text
 
 _MAX_OTHER_RESOURCES: Final = 3
 
@@ -34,10 +36,14 @@ def pool_table(scenario: ScenarioResult, limits: RowLimits = UNLIMITED) -> Table
     """List each pool's nodes and the requested share of its resources, before and after."""
     pools = scenario.impact.pools if scenario.impact else []
     resources = _resources([(pool.before.requested, pool.after.requested) for pool in pools])
+    limited = {pool.resource for expectation in scenario.expectations for pool in expectation.pools}
     table = TableBuilder(pools)
     table.add(Column("node pool", CellKind.NAME), lambda pool: pool.name or "(no pool label)")
     table.add(Column("nodes", CellKind.NUMBER), lambda pool: _arrow(str(pool.before.nodes), str(pool.after.nodes)))
-    table.add_several(_columns(resources, " requested"), lambda pool: [_shares(pool, name) for name in resources])
+    table.add_several(
+        _columns(resources, " requested"),
+        lambda pool: [_shares(pool, name, has_limit=name in limited) for name in resources],
+    )
     has_unscheduled = scenario.simulation is not None and scenario.simulation.placed < scenario.simulation.wanted
     notes = ["Pods without a node are not counted."] if has_unscheduled and not scenario.passed else []
     return Table(table.columns, table.rows, "pool", limits, notes)
@@ -79,10 +85,13 @@ def _amounts(resource: str, before: int, after: int) -> str:
     return _arrow(*format_sums(resource, (before, after)))
 
 
-def _shares(pool: ChangedPool, resource: str) -> str:
+def _shares(pool: ChangedPool, resource: str, *, has_limit: bool) -> str:
     def share(side: PoolRequests) -> str:
         allocatable = side.allocatable.get(resource)
-        return f"{side.requested[resource] / allocatable:.0%}" if allocatable else "-"
+        if not allocatable:
+            return "-"
+        usage = ResourceUsage(side.requested[resource], allocatable)
+        return percent_text(usage) if has_limit else f"{usage.requested_fraction:.0%}"
 
     difference = pool.after.requested.get(resource, 0) - pool.before.requested.get(resource, 0)
     sign = "+" if difference > 0 else "-"

@@ -28,6 +28,7 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
 from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
+from kschedctl.whatif.scenarios.check_results import LossChange
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
 
@@ -54,6 +55,8 @@ class GateFinding(ReportObject, frozen=True):
     wording: Annotated[Wording | None, doc("Its cause and advice. Null if those of a blocked workload apply.")] = None
     event: Annotated[str, doc("kube-scheduler's message for its first pod. May be empty.")] = ""
     advice: Annotated[str, doc("`nextStep` without the name of the workload.")] = ""
+    excusable: Annotated[bool, doc("Whether the change is not to blame, so that `--only-new` ignores it.")] = False
+    loss_change: Annotated[LossChange | None, doc("The figures of a loss that the change makes worse.")] = None
 
 
 class CheckedGrowth(ReportObject, frozen=True):
@@ -73,6 +76,8 @@ class CheckedPool(ReportObject, frozen=True):
     resource: Annotated[str, doc("The limited resource.")]
     requested: Annotated[int, doc("In millicores for cpu, otherwise in whole units.")]
     allocatable: Annotated[int, doc("In the same unit.")]
+    requested_before: Annotated[int | None, doc("The requests without the change. Null if not compared.")] = None
+    allocatable_before: Annotated[int | None, doc("The allocatable amount without the change.")] = None
 
 
 class Expectation(ReportObject, frozen=True):
@@ -85,7 +90,7 @@ class Expectation(ReportObject, frozen=True):
     findings: Annotated[list[GateFinding], doc("Why it failed. Empty if it passed.")]
     next_steps: Annotated[list[str], doc("What to do about the first few blocked drains, or the first failure.")] = []
     excused: Annotated[
-        list[GateFinding], doc("Violations that the base revision has too, and that are no worse.")
+        list[GateFinding], doc("Violations that the run met, and for which the change is not to blame.")
     ] = []
     smallest_surge: Annotated[int | None, doc("The smallest maxSurge with which a failed upgrade completes.")] = None
     growth: Annotated[CheckedGrowth | None, doc("Null for other rules than `growth`.")] = None
@@ -93,6 +98,7 @@ class Expectation(ReportObject, frozen=True):
     pinned_obstacles: Annotated[list[NamedObject], doc("The workloads whose pinned pods fail `survives`.")] = []
     pools: Annotated[list[CheckedPool], doc("For `max-utilization`, the measured pools, the fullest first.")] = []
     can_set_surge: Annotated[bool, doc("Whether the platform has a setting for `smallestSurge`.")] = False
+    relative_title: Annotated[str, doc("What was shown in place of `title`, if only the change was judged.")] = ""
 
 
 class WorkloadRequests(ReportObject, frozen=True):
@@ -129,11 +135,14 @@ class ChangedPool(ReportObject, frozen=True):
 class Margin(ReportObject, frozen=True):
     """A disruption that the cluster handled before the change. It does not affect the verdict."""
 
-    kind: Annotated[Literal["drain", "node", "zone"], doc("A node drain, or the loss of a node or a zone.")]
+    kind: Annotated[
+        Literal["drain", "node", "zone", "rollout"],
+        doc("A node drain, the loss of a node or a zone, or a workload's next rollout."),
+    ]
     message: Annotated[str, doc("What happens now, in a sentence.")]
     source: Annotated[SourcePlace | None, doc("The affected object in the manifests, if it is there.")]
-    domain: Annotated[str, doc("The node or zone that fails. Empty for a drain.")] = ""
-    effect: Annotated[str, doc("The part of `message` that says what then happens. Empty for a drain.")] = ""
+    domain: Annotated[str, doc("The node or zone that fails. Empty for other kinds.")] = ""
+    effect: Annotated[str, doc("The part of `message` that says what then happens. Empty without a domain.")] = ""
 
 
 class ChangeImpact(ReportObject, frozen=True):
@@ -255,13 +264,14 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     ] = None
     unchanged: Annotated[bool, doc("Whether it has neither manifests nor changes.")] = False
     has_base: Annotated[bool, doc("Whether it was compared with a base revision.")] = False
-    excused_caveats: Annotated[list[Caveat], doc("Caveats, except notes, that the base revision has too.")] = []
+    excused_caveats: Annotated[list[Caveat], doc("Caveats, except notes, that exist without the change too.")] = []
     impact: Annotated[ChangeImpact | None, doc("What the change does. Null if there is nothing to compare.")] = None
     repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
     causes: Annotated[list[Blocked], doc("The workloads that fail it, each with its cause. Empty before 0.9.")] = []
     node_pools: Annotated[dict[str, str], doc("The pool of each simulated node that has one.")] = {}
+    only_new: Annotated[bool, doc("Whether only what the change makes worse counts, as with a base.")] = False
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -106,16 +106,22 @@ def detail_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
             (label, _ignored_pods_text(pods, cluster) if scenario.passed else pods)
             for label, pods in already_pending_facts(cluster)
         ),
-        *([] if scenario.passed else excused_rows(scenario)),
     ]
 
 
 def excused_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
-    """Return a row for each failure that does not count, because the base revision has it too."""
+    """Return a row for each problem that does not count, because the change is not to blame for it."""
     texts = [blocker.reason or blocker.message for blocker in scenario.excused_caveats]
     for expectation in scenario.expectations:
         texts += (next(iter(finding.facts), finding.message) for finding in expectation.excused)
-    return [("already in base", text) for text in texts]
+    return [("not counted", text) for text in texts]
+
+
+def excused_text(scenario: ScenarioResult) -> str:
+    """Sum up those problems in one line. The wide view lists them."""
+    count = len(set(excused_rows(scenario)))
+    verb = "do" if count > 1 else "does"
+    return f"{plural(count, 'existing problem')} {verb} not count against this change, see -o wide"
 
 
 def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
@@ -138,13 +144,14 @@ def coverage_sentences(scenario: ScenarioResult) -> Iterator[str]:
 
 def met_expectation_text(expectation: Expectation) -> str:
     """Return the title of an expectation, with the figure that comes closest to its limit."""
+    title = expectation.relative_title or expectation.title
     if expectation.rule != "max-utilization":
-        return expectation.title
+        return title
     if not expectation.pools:
-        return f"{expectation.title} (none of them has that resource)"
+        return f"{title} (none of them has that resource)"
     fullest = expectation.pools[0]
     share = percent_text(ResourceUsage(fullest.requested, fullest.allocatable))
-    return f"{expectation.title} (highest: {share} {pool_phrase(fullest.name, fullest.nodes)})"
+    return f"{title} (highest: {share} {pool_phrase(fullest.name, fullest.nodes)})"
 
 
 def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
@@ -159,7 +166,7 @@ def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
 def lost_margins_text(scenarios: Sequence[ScenarioResult]) -> str:
     """Return words such as `its safety margin for a drain`, or an empty string if the change loses none."""
     kinds = {margin.kind for scenario in scenarios if scenario.impact for margin in scenario.impact.lost_margins}
-    disruptions = ["drain" if kind == "drain" else f"{kind} loss" for kind in sorted(kinds)]
+    disruptions = [f"{kind} loss" if kind in ("node", "zone") else kind for kind in sorted(kinds)]
     return f"its safety margin for a {join_with_or(disruptions)}" if kinds else ""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -17,6 +18,7 @@ from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.failures import (
     disruption_sentences,
     failing_workloads,
+    leads_without_workload,
     unmet_expectations,
     workload_state,
 )
@@ -33,6 +35,9 @@ from kschedctl.reports.simulate.subject import (
     with_notes,
     with_workload_fixes,
 )
+from kschedctl.whatif.scenarios.check_results import OMITTED
+
+_ONLY_NEW_STEP: Final = "Add --only-new, so that the gate fails only for what this change makes worse"
 
 
 def with_gate_diagnostic(
@@ -60,7 +65,17 @@ def with_gate_diagnostic(
         subject = with_new_nodes_subject(subject, clusters[0])
     notes = (note for scenario in scenarios for note in _notes(scenario))
     deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
-    return with_notes(with_diagnostic(document, subject, answer, context), notes, deletions)
+    document = with_diagnostic(document, subject, answer, context)
+    if report.failed and all(map(_fails_for_others, report.failed)) and document.diagnostic is not None:
+        steps = [NextStep.untested(_ONLY_NEW_STEP), *document.diagnostic.steps]
+        document = replace(document, diagnostic=replace(document.diagnostic, steps=steps))
+    return with_notes(document, notes, deletions)
+
+
+def _fails_for_others(scenario: ScenarioResult) -> bool:
+    """Return whether the change is to blame for none of the findings."""
+    findings = [finding for finding in scenario.findings if finding.cause != OMITTED]
+    return bool(findings) and not scenario.blockers and all(finding.excusable for finding in findings)
 
 
 def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> ScreenSubject:
@@ -71,7 +86,8 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     result = sentences.verdict(report)
     if margins and report.passed:
         result += f", but the cluster loses {margins}"
-    leading = [] if first.blockers else failing_workloads(first)[:1]
+    has_direct_lead = not first.blockers and leads_without_workload(first)
+    leading = [] if first.blockers or has_direct_lead else failing_workloads(first)[:1]
     warnings = [text for entry in leading for text in disruption_sentences(first, entry)]
     warnings += (warning for scenario in scenarios for warning in _warnings(scenario))
     # An error sets the exit code, so the causes of other scenarios must not push it off the screen.
@@ -88,6 +104,7 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
         is_qualified=bool(margins),
         steps=[*_surge_steps(first), *_other_ways_to_drain(first)],
         failures=list(_failures(stated, in_repository=in_repository)),
+        leads_with_failure=has_direct_lead,
     )
 
 
@@ -171,6 +188,8 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
         yield f"The cluster also loses {sentences.lost_margins_text([scenario])}."
     yield from margins
     findings = scenario.findings
+    if any(finding.excusable for finding in findings) and not _fails_for_others(scenario):
+        yield "This change does not cause all of these problems. To leave the others out, add --only-new."
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
         # Without a scenario file, they are the release's own pods, and leaving them out would hide its failure.
         may_be_ignored = simulation.only_already_pending and not scenario.is_default
@@ -198,4 +217,5 @@ def _notes(scenario: ScenarioResult) -> Iterator[str]:
         pods = [pod for pod in pods if pod.partition("/")[0] in namespaces]
     if pods:
         yield f"{format_names(pods)} {'were' if pods[1:] else 'was'} already pending, which does not fail this gate"
-    yield from (f"the base revision already has this problem: {text}" for _, text in sentences.excused_rows(scenario))
+    if scenario.excused:
+        yield sentences.excused_text(scenario)

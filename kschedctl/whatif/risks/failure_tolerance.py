@@ -91,7 +91,7 @@ class FailureTolerance(Struct, frozen=True):
         accepts_placeholders: Whether placeholder pods may stay pending, as they are meant to.
         except_pinned: Whether pods that are pinned to what is lost may stay pending.
         elsewhere: The workloads of other pools, whose pods do not count when nodes are lost.
-        unreached: Nodes whose loss is not tried, because a change cannot alter what it does.
+        unreached: Nodes or zones whose loss is not tried, because a change cannot alter what it does.
     """
 
     nodes: int = 0
@@ -166,12 +166,8 @@ class FailureTolerance(Struct, frozen=True):
         for failure in survived:
             title = f"the loss of {' and '.join(failure.failed)}"
             run = failure.disruption(self.mode).after_changes
-            trials.append(
-                (
-                    failure.slack,
-                    Question(run, partial(self._problem_after, failure), title=title, passed=failure.course),
-                )
-            )
+            problem = partial(self._problem_after, failure)
+            trials.append((failure.slack, Question(run, problem, title, failure.course, failed=failure.failed)))
         return tightest(trials)
 
     def _problem_after(self, failure: FatalFailure, result: SimulationResult) -> str:
@@ -196,6 +192,8 @@ class FailureTolerance(Struct, frozen=True):
             nodes_by_domain = failure_domains(simulator, failure_unit)
             tried = set[object]()
             for failed in combinations(sorted(nodes_by_domain), count) if count else ():
+                if self.unreached.issuperset(failed):
+                    continue
                 nodes = tuple(node for domain in failed for node in nodes_by_domain[domain])
                 rows = [cluster.nodes.row_of[node] for node in nodes]
                 pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])

@@ -163,6 +163,11 @@ class RestartCheck:
         restarts = [(kind, key) for kind in _RESTARTS for key in self._apart_from(unreached)]
         return self._first_of(after, [*self._known_restarts, *restarts], self.workloads)
 
+    def first_broken_rollout(self, after: Simulator, workloads: Sequence[WorkloadKey]) -> BrokenRestart | None:
+        """Try only the rollouts of some workloads, in their order."""
+        rollouts = [(DisruptionKind.ROLLOUT, key) for key in workloads if key in self.workloads]
+        return self._first_of(after, rollouts, self.workloads)
+
     def _apart_from(self, nodes: Set[str]) -> Iterator[WorkloadKey]:
         for key in self.workloads:
             hosts = {pod.spec.node_name for pod in self.before.api_state.descendant_pods(key)}

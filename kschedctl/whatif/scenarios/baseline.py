@@ -1,4 +1,4 @@
-"""Decide which violations a change causes, by checking the same expectations without it."""
+"""Measure violations, so that those with a change can be held against those without it."""
 
 from __future__ import annotations
 
@@ -16,51 +16,33 @@ from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, OMITTED, Expe
 from kschedctl.workloads import WorkloadKey
 
 
-def compare(
-    result: ExpectationResult,
-    baseline: ExpectationResult | None,
-    *,
-    is_base_revision: bool,
-    may_need_more: bool,
-    required: Container[WorkloadKey | None] = (),
-) -> ExpectationResult:
-    """Mark each violation as new, worse or existing.
-
-    Args:
-        result: The result with the change.
-        baseline: The result without it, or None if the expectation could not be checked there.
-        is_base_revision: Whether existing violations are excused.
-        may_need_more: Whether the change can make pods harder to place. If not, it only moves pods to other nodes,
-            so a violation that depends on their placement is no worse than one that the baseline has.
-        required: The workloads whose violations count even if they are no worse.
-    """
-    baseline_violations = baseline.findings if baseline else ()
+def compare_amounts(violation: Violation, earlier: Iterable[Violation]) -> Literal["new", "worse", "existing"]:
+    """Compare a violation with those that its expectation has without the change."""
     max_amounts: dict[str, float] = {}
-    for violation in baseline_violations:
-        for name, amount in _amounts(violation).items():
+    for other in earlier:
+        for name, amount in _amounts(other).items():
             max_amounts[name] = max(amount, max_amounts.get(name, amount))
-    ignores_placement = not may_need_more and any(violation.depends_on_placement for violation in baseline_violations)
+    amounts = _amounts(violation)
+    if amounts.keys().isdisjoint(max_amounts):
+        return "new"
+    is_worse = any(name not in max_amounts or amount > max_amounts[name] for name, amount in amounts.items())
+    return "worse" if is_worse else "existing"
 
-    def change_of(violation: Violation) -> Literal["new", "worse", "existing"] | None:
-        amounts = _amounts(violation)
-        if ignores_placement and violation.depends_on_placement:
-            return "existing"
-        if amounts.keys().isdisjoint(max_amounts):
-            return "new"
-        is_worse = any(name not in max_amounts or amount > max_amounts[name] for name, amount in amounts.items())
-        return "worse" if is_worse else None if violation.workload in required else "existing"
 
-    violations = [
-        replace(violation, change=change_of(violation)) for violation in result.findings if violation.cause != OMITTED
-    ]
-    caused = tuple(violation for violation in violations if violation.change != "existing")
-    existing = tuple(violation for violation in violations if violation.change == "existing")
-    if is_base_revision:
-        # Advice repeats each blocked drain, so their number stays bounded.
-        max_findings = MAX_FINDINGS if any(violation.drained or violation.failed for violation in caused) else None
-        return replace(result, findings=limited(caused, max_findings, "finding"), excused=existing)
-    omitted = [finding for finding in result.findings if finding.cause == OMITTED]
-    return replace(result, findings=(*caused, *existing, *omitted))
+def own_violations_first(result: ExpectationResult) -> ExpectationResult:
+    """Move the violations for which a change is not to blame behind the others."""
+    violations = sorted(result.findings, key=lambda violation: (violation.cause == OMITTED, violation.is_excusable))
+    return replace(result, findings=tuple(violations))
+
+
+def only_own_violations(result: ExpectationResult) -> ExpectationResult:
+    """Excuse the violations for which a change is not to blame."""
+    violations = [violation for violation in result.findings if violation.cause != OMITTED]
+    own = [violation for violation in violations if not violation.is_excusable]
+    # Advice repeats each blocked drain, so their number stays bounded.
+    max_findings = MAX_FINDINGS if any(violation.drained or violation.failed for violation in own) else None
+    excused = tuple(violation for violation in violations if violation.is_excusable)
+    return replace(result, findings=limited(own, max_findings, "finding"), excused=excused)
 
 
 def _amounts(violation: Violation) -> Mapping[str, float]:

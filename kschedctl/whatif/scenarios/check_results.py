@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -11,15 +11,18 @@ from msgspec.structs import replace
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.units import format_sums
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
-from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.changes.utilization import PODS, ResourceUsage
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.growth.usable_nodes import MissingRoom
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import LimitedPool, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
@@ -30,6 +33,30 @@ __all__ = ["ExpectationResult", "ExpectationRule", "Violation"]
 MAX_FINDINGS: Final = 20
 OMITTED: Final = "omitted"
 """The `cause` of the violation that stands for those beyond the limit."""
+
+
+class LossChange(ReportObject, frozen=True):
+    """What the loss of nodes or zones does without and with a change, in the same orders of events."""
+
+    pools: Annotated[list[str], doc("The pools of the lost nodes. Empty for zones, and for nodes without a pool.")]
+    orders: Annotated[int, doc("The number of orders.")]
+    failed_before: Annotated[int, doc("The orders in which a loss leaves pods unscheduled without the change.")]
+    failed_after: Annotated[int, doc("The same with the change.")]
+    resource: Annotated[str, doc("The resource whose shortage has grown. May be empty.")] = ""
+    missing_before: Annotated[int, doc("What the pending pods request of it at worst: millicores or whole units.")] = 0
+    missing_after: Annotated[int, doc("The same with the change.")] = 0
+
+    def sentences(self) -> list[str]:
+        """Give the figure that has risen, if one has."""
+        loss = f"loss in pool {' and '.join(self.pools)}" if self.pools else "such loss"
+        if self.resource:
+            before, after = format_sums(self.resource, (self.missing_before, self.missing_after))
+            unit = "pod slots" if self.resource == PODS else self.resource
+            return [f"This change raises the shortage after the worst {loss} from {before} to {after} {unit}."]
+        if self.failed_after > self.failed_before > 0:
+            counts = f"{self.failed_after} of {self.orders} simulated runs, and in {self.failed_before} without it"
+            return [f"With this change, the worst {loss} leaves pods pending in {counts}."]
+        return []
 
 
 class Violation(Struct, frozen=True):
@@ -59,6 +86,8 @@ class Violation(Struct, frozen=True):
         size: How many pods or PDBs stop the drain or the failure. The search for fixes tries the largest first.
         wording: Its cause and advice, unless those of a blocked workload explain it.
         headroom: The free capacity that would remove it.
+        is_excusable: Whether it was compared, and the change is not to blame for it.
+        loss_change: The figures of both sides, if the change makes a loss worse.
     """
 
     message: str
@@ -83,6 +112,8 @@ class Violation(Struct, frozen=True):
     size: int = 0
     wording: Wording | None = None
     headroom: PoolHeadroom | None = None
+    is_excusable: bool = False
+    loss_change: LossChange | None = None
 
     @classmethod
     def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:
@@ -131,12 +162,13 @@ class UnusableHeadroom(Struct, frozen=True):
 
 
 class LimitedPoolUsage(Struct, frozen=True):
-    """How much of a resource is requested on the schedulable `nodes` of a pool."""
+    """How much of a resource is requested on the schedulable `nodes` of a pool, and how much was `before` a change."""
 
     group: LimitedPool
     nodes: Sequence[str]
     resource: str
     usage: ResourceUsage
+    before: ResourceUsage | None = None
 
 
 class ExpectationResult(Struct, frozen=True):
@@ -152,7 +184,7 @@ class ExpectationResult(Struct, frozen=True):
         next_steps: The fixes that were searched for after the check.
         with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
         tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
-        excused: The violations that the base revision has too, and that are no worse.
+        excused: The violations that do not count, because the change is not to blame for them.
         workload: The workload that it is about, if it is about one.
         grown: The growth that it simulated, which has caveats of its own.
         drained_pods: The pods on the nodes of the first drain that blocks their workload.
@@ -162,6 +194,8 @@ class ExpectationResult(Struct, frozen=True):
         unusable_headroom: The workloads for which it passes only through nodes that they cannot use.
         overdue_pods: The pods on which its drains hang. They fail it unless their blocker is accepted or excused.
         pools: The pools that it has measured, the fullest first.
+        tolerance: The failures that it asks to survive. It did not try those that are `unreached`.
+        relative_title: What a pass means if violations were excused, or not sought everywhere. May be empty.
     """
 
     rule: ExpectationRule
@@ -183,6 +217,13 @@ class ExpectationResult(Struct, frozen=True):
     unusable_headroom: tuple[UnusableHeadroom, ...] = ()
     overdue_pods: tuple[Pod, ...] = ()
     pools: tuple[LimitedPoolUsage, ...] = ()
+    tolerance: FailureTolerance | None = None
+    relative_title: str = ""
+
+    @property
+    def is_relative(self) -> bool:
+        """Whether a pass shows only that the change makes nothing worse."""
+        return bool(self.excused or (self.tolerance and self.tolerance.unreached))
 
     @property
     def passed(self) -> bool:

@@ -30,13 +30,15 @@ from kschedctl.workloads.pod_template import template_path
 class ScenarioInputs(Struct, frozen=True):
     """A scenario's inputs, kept to simulate it again with more nodes.
 
-    `must_schedule` selects the pods that must be scheduled. None selects all.
+    `must_schedule` selects the pods that must be scheduled. None selects all. The loss of `spared_nodes` is
+    not tried, because only the change is judged, and it cannot make that loss worse.
     """
 
     base_session: Session
     options: SchedulingOptions
     spec: SimulationSpec
     must_schedule: Callable[[TrackedPod], bool] | None = None
+    spared_nodes: frozenset[str] = frozenset()
 
 
 class CheckContext:
@@ -59,6 +61,7 @@ class CheckContext:
         self.workers = workers
         self.max_findings = max_findings
         self.manifests = list(manifest_set.workload_locations)
+        self.spared_nodes = inputs.spared_nodes if inputs else frozenset()
         self._inputs = inputs
 
     @cached_property

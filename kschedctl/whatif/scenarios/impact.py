@@ -19,11 +19,13 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
 from kschedctl.objects.template_digest import canonical_spec
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.apply import needs_recreating
 from kschedctl.simulation.operator_updates import earlier_pods
 from kschedctl.sources.embedded_template import running_pods
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
@@ -105,12 +107,17 @@ class Impact:
     @cached_property
     def may_need_more(self) -> bool:
         """Whether pods may be harder to place: false if the change only restarts, shrinks or deletes workloads."""
-        return any(self._with_new_needs(operator.gt)) or bool(self.other_objects) or self.has_other_nodes
+        return bool(self.demanding or self.other_objects) or self.has_other_nodes
+
+    @cached_property
+    def demanding(self) -> set[WorkloadKey]:
+        """The workloads whose manifests ask for more pods, for larger ones, or for pods with other constraints."""
+        return set(self._with_new_needs(operator.gt))
 
     @cached_property
     def has_other_nodes(self) -> bool:
-        """Whether nodes are added, removed or edited."""
-        return self.before.api_state.nodes != self.after.api_state.nodes
+        """Whether nodes are added, removed or edited, other than by an autoscaler."""
+        return _given_nodes(self.before) != _given_nodes(self.after)
 
     @cached_property
     def retried(self) -> set[WorkloadKey]:
@@ -136,11 +143,14 @@ class Impact:
     @cached_property
     def other_objects(self) -> list[WorkloadKey]:
         """The changed manifests, other than workloads, that scheduling or eviction reads."""
+        return sorted(set(map(workload_key, self.other_versions)))
+
+    @cached_property
+    def other_versions(self) -> list[TopLevel]:
+        """The `other_objects` as they are stored before and after the change."""
         objects = (obj for obj in self._applied_objects if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES)))
-        changed = (
-            obj for obj in objects if not has_same_settings(_stored(self.before, obj), _stored(self.after, obj))
-        )
-        return sorted(set(map(workload_key, changed)))
+        pairs = ((_stored(self.before, obj), _stored(self.after, obj)) for obj in objects)
+        return [obj for pair in pairs if not has_same_settings(*pair) for obj in pair if obj is not None]
 
     @property
     def _applied_objects(self) -> Sequence[TopLevel]:
@@ -159,6 +169,11 @@ class Impact:
             for key in sorted(before.keys() | after.keys())
             if before.get(key) != after.get(key)
         }
+
+
+def _given_nodes(result: SimulationResult) -> list[Node]:
+    autoscaled = {new_node.node.name for new_node in result.api_state.scale_up.nodes}
+    return [node for node in result.api_state.nodes if node.name not in autoscaled]
 
 
 def _completed_rollouts(result: SimulationResult) -> set[WorkloadKey]:
@@ -221,9 +236,16 @@ def _template_differs(old_objects: Sequence[Pod | Workload], new_objects: Sequen
     if any(isinstance(old, Pod) for old in old_objects):
         return any(running and running.names and not running.is_current for running in map(running_pods, new_objects))
     return any(
-        not (isinstance(old, Pod) or isinstance(new, Pod) or is_same_template(pod_template(new), pod_template(old)))
+        not (isinstance(old, Pod) or isinstance(new, Pod) or keeps_template(new, old))
         for old, new in zip(old_objects, new_objects, strict=False)
     )
+
+
+def keeps_template(workload: Workload, earlier: Workload) -> bool:
+    """Return whether a workload has the same pod template as before. The API server adds labels to that of a Job."""
+    if isinstance(workload, Job):
+        return not needs_recreating(workload, earlier)
+    return is_same_template(pod_template(workload), pod_template(earlier))
 
 
 def _constraints(obj: Pod | Workload) -> object:
@@ -240,6 +262,7 @@ def _constraints(obj: Pod | Workload) -> object:
         scheduler_name=spec.scheduler_name,
         runtime_class_name=spec.runtime_class_name,
         resource_claims=spec.resource_claims,
+        scheduling_gates=spec.scheduling_gates,
         volumes=tuple(volume for volume in spec.volumes if volume.persistent_volume_claim or volume.ephemeral),
     )
     return (

@@ -1,110 +1,146 @@
-"""Try the loss of single nodes or zones on demand, for the pods in one part of a cluster."""
+"""Measure what the loss of nodes or zones does on one side of a change.
+
+Timing picks the victims of a shortage, so pods that lack only free capacity are measured by their requests. The
+others are counted by workload.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Set
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
-from typing import Final
+from itertools import combinations
+from typing import NamedTuple, TypeAlias
 
-from msgspec import Struct
+from msgspec import Struct, field
 
-from kschedctl.simulation.modes import FailMode
+from kschedctl.objects.node import Node
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.utilization import PODS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import DEFAULT_ORDERS
 from kschedctl.whatif.replica_nodes import is_replica
-from kschedctl.whatif.risks.contest import Contest
-from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
-from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.room import requests_of, shortages_by_pod
+from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
+from kschedctl.whatif.scenarios.values import LimitedPool
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
-_FEW_WORKLOADS: Final = 10
-"""With more, a trial of only their pods costs nearly as much as that of a whole zone."""
+Loss: TypeAlias = tuple[str, ...]
+"""The nodes or zones that fail together."""
+LostPools: TypeAlias = frozenset[LimitedPool]
+"""The pools of the nodes in a loss. Empty for zones, which cut across all pools."""
 
 
-class Exposure(Struct, frozen=True):
-    """The workloads that a loss leaves `short` of pods, and those that its shortage puts `at_stake` in any order."""
+class Shortage(NamedTuple):
+    """A lack of one resource among some nodes whose pods compete."""
 
-    short: Set[WorkloadKey] = frozenset()
-    at_stake: Set[WorkloadKey] = frozenset()
+    nodes: frozenset[str]
+    resource: str
+
+
+Harm: TypeAlias = Shortage | WorkloadKey
+"""What a loss can leave wrong: a shortage, or a workload without some of its pods."""
+
+
+class LossOutcome(Struct, frozen=True):
+    """What one loss does in one order of events.
+
+    Attributes:
+        amounts: What the pending pods of each shortage request, and how many pods each owner lacks.
+        causes: What explains the missing pods of each workload: shortages, or its owner if capacity would not help.
+        owners: The name of each such workload on both sides. A manifest can rename the pods of an operator.
+    """
+
+    amounts: Counter[Harm] = field(default_factory=Counter)
+    causes: Mapping[WorkloadKey, Set[Harm]] = {}
+    owners: Mapping[WorkloadKey, WorkloadKey] = {}
 
 
 class LossTrials:
-    """The losses that concern the `reached` nodes of a settled cluster. No other pod may compete for those nodes.
+    """The losses of one kind that take a node within the reach of a change, in one settled cluster.
 
     Attributes:
-        domains: The sorted nodes or zones whose loss takes one of those nodes.
+        losses: Those losses in order, each with its pools.
     """
 
-    def __init__(self, simulator: Simulator, unit: FailureUnit, reached: Set[str]) -> None:
+    def __init__(self, simulator: Simulator, tolerance: FailureTolerance, reach: ChangeReach) -> None:
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         self._simulator = simulator
-        self._kind = DisruptionKind.ZONE_LOSS if unit is FailureUnit.ZONES else DisruptionKind.NODE_LOSS
-        self._reached = reached
-        self._nodes = failure_domains(simulator, unit)
+        self._tolerance = tolerance
+        self._reach = reach
+        self._nodes = failure_domains(simulator, FailureUnit.ZONES if tolerance.zones else FailureUnit.NODES)
         self._spare_nodes = SpareNodes(simulator, needs_slack=False)
-        self._exposures: dict[str, Exposure] = {}
-        self.domains = sorted(domain for domain, nodes in self._nodes.items() if not reached.isdisjoint(nodes))
+        self._outcomes: dict[tuple[Loss, EventOrder | None], LossOutcome] = {}
+        losses = combinations(sorted(self._nodes), tolerance.zones or tolerance.nodes)
+        self.losses = {loss: self._pools_of(loss) for loss in losses if self._reached_nodes(loss)}
 
-    def is_proven_safe(self, domain: str) -> bool:
+    def is_proven_safe(self, loss: Loss) -> bool:
         """Return whether a loss is survived in every order, so that it needs no trial."""
-        nodes = [name for name in self._nodes.get(domain, ()) if name in self._reached]
-        return not nodes or self._spare_nodes.covers_failure(nodes, FailMode.GONE)
+        return loss not in self.losses or self._spare_nodes.covers_failure(
+            self._reached_nodes(loss), self._tolerance.mode
+        )
+
+    def outcome(self, loss: Loss, order: EventOrder | None = None) -> LossOutcome:
+        """Return what a loss does, by default in the order in which the cluster has settled."""
+        if (loss, order) not in self._outcomes and not self.is_proven_safe(loss):
+            with self.trial(loss, order) as result:
+                self._outcomes[loss, order] = self.measure(loss, result)
+        return self._outcomes.setdefault((loss, order), LossOutcome())
 
     @contextmanager
     def trial(
-        self, domain: str, order: EventOrder | None = None, only: Set[WorkloadKey] | None = None
+        self, loss: Loss, order: EventOrder | None = None, only: Set[WorkloadKey] | None = None
     ) -> Iterator[SimulationResult]:
         """Yield the result of a loss. It replaces the pods of the reached nodes, or `only` those of some workloads."""
+        failure = self._failure(loss)
+        reached = set(self._reached_nodes(loss))
         with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork:
             fork.reporting = ReportingOptions(None)
             api_state = fork.api_state
             api_state.order = order or api_state.order
-            for pod in filter(is_replica, api_state.pods_on(self._nodes[domain])):
-                if pod.spec.node_name not in self._reached or (only and api_state.workload_of(pod) not in only):
+            for pod in filter(is_replica, api_state.pods_on(failure.nodes)):
+                if pod.spec.node_name not in reached or (only and api_state.workload_of(pod) not in only):
                     api_state.delete_pod(pod)
-            yield Disruption(self._kind, (domain,)).simulate(fork)
+            yield failure.disruption(self._tolerance.mode).simulate(fork)
 
-    @property
-    def known_exposures(self) -> list[Exposure]:
-        """What the losses do that were already tried."""
-        return list(self._exposures.values())
+    def measure(self, loss: Loss, result: SimulationResult) -> LossOutcome:
+        """Sum up a trial whose fork is still open."""
+        pods = self._tolerance.unaccepted(self._failure(loss), tuple(result.unscheduled), result.api_state)
+        lacking = shortages_by_pod(pods, result.session)
+        amounts = Counter[Harm]()
+        causes: dict[WorkloadKey, set[Harm]] = {}
+        owners = {}
+        for key, own_pods in by_workload(pods).items():
+            owner = owners[key] = result.api_state.ownership.top_owner(own_pods[0].pod)
+            nodes = self._reach.groups.group_of(key)
+            without_room = [pod for pod in own_pods if pod.name in lacking]
+            amounts[owner] += len(own_pods)
+            amounts.update({Shortage(nodes, name): amount for name, amount in requests_of(without_room).items()})
+            causes[key] = {Shortage(nodes, cause.key or PODS) for pod in without_room for cause in lacking[pod.name]}
+            if not without_room or any(pod.name not in lacking and not _awaits_replica(pod) for pod in own_pods):
+                causes[key].add(owner)
+        return LossOutcome(amounts, causes, owners)
 
-    def exposures(self, domain: str, workloads: Set[WorkloadKey]) -> Iterator[Exposure]:
-        """Yield what all losses do, starting with the cheapest evidence about `workloads` that `domain` has hit."""
-        api_state = self._simulator.api_state
-        pods = [pod for key in workloads for pod in api_state.descendant_pods(key)]
-        needs_others = any(pod.spec.affinity and pod.spec.affinity.pod_affinity for pod in pods)
-        if self._nodes.get(domain, [])[1:] and len(workloads) <= _FEW_WORKLOADS and not needs_others:
-            # Pods that fail without any rival, as with a volume in that zone, fail in every order.
-            with self.trial(domain, only=workloads) as result:
-                short = {pod.workload for pod in result.unscheduled} & workloads
-            yield Exposure(short)
-        hosts = {pod.spec.node_name for pod in pods}
-        for other in sorted(self.domains, key=lambda other: (other != domain, hosts.isdisjoint(self._nodes[other]))):
-            yield self._exposure(other)
+    def _failure(self, loss: Loss) -> FatalFailure:
+        return FatalFailure(loss, (), nodes=tuple(node for domain in loss for node in self._nodes[domain]))
 
-    def _exposure(self, domain: str) -> Exposure:
-        """Return the workloads that a loss can hit."""
-        if domain not in self._exposures and not self.is_proven_safe(domain):
-            with self.trial(domain) as result:
-                short = {pod.workload for pod in result.unscheduled}
-                short.update(result.api_state.ownership.top_owner(pod.pod) for pod in result.unscheduled)
-                at_stake = {key for key, stake in Contest(result).stakes.items() if stake.fewest < stake.wanted}
-            self._exposures[domain] = Exposure(short, at_stake)
-        return self._exposures.setdefault(domain, Exposure())
+    def _reached_nodes(self, loss: Loss) -> Sequence[str]:
+        return [node for node in self._failure(loss).nodes if node not in self._reach.spared_nodes]
 
-    def in_another_order(self, domain: str, workloads: Set[WorkloadKey], *, are_short: bool) -> Set[WorkloadKey]:
-        """Return the `workloads` that some other order of a loss leaves short of pods, or else leaves complete."""
-        undecided = set(workloads)
-        for seed in range(1, self._simulator.session.scheduler.options.orders or DEFAULT_ORDERS):
-            if not undecided:
-                break
-            with self.trial(domain, EventOrder(seed)) as result:
-                short = {pod.workload for pod in result.unscheduled}
-            undecided = undecided - short if are_short else undecided & short
-        return workloads - undecided
+    def _pools_of(self, loss: Loss) -> LostPools:
+        if self._tolerance.zones:
+            return frozenset()
+        nodes = (self._simulator.api_state.find(Node, name) for name in loss)
+        return frozenset(LimitedPool.of(node) for node in nodes if node)
+
+
+def _awaits_replica(pod: TrackedPod) -> bool:
+    return pod.blocked is not None and pod.blocked.code == BlockCode.EARLIER_REPLICA

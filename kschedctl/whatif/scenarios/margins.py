@@ -2,36 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Set
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from itertools import filterfalse
 from typing import Final, Literal
 
 from msgspec import Struct
 
-from kschedctl.objects.apps import CronJob
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import as_sentence, format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.operator_updates import earlier_pods
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
 from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.new_risks import RestartCheck
+from kschedctl.whatif.room import current_rejections
 from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.loss_obstacles import LossObstacle, loss_obstacle
-from kschedctl.whatif.scenarios.loss_trials import Exposure, LossTrials
+from kschedctl.whatif.scenarios.loss_trials import Harm, Loss, LossOutcome, LossTrials, Shortage
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
+from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
 
 MAX_PODS: Final = 3_000
 """Each kind of failure reschedules every pod once, so larger clusters must ask for it with `survives`."""
+_ORDERS: Final = 5
+"""A margin is lost if most of this many orders of events show that."""
 
 
 class LostMargin(Struct, frozen=True):
@@ -40,37 +50,25 @@ class LostMargin(Struct, frozen=True):
     `about` is the object to look at. For a loss, the message consists of the failed `domain` and its `effect`.
     """
 
-    kind: Literal["drain", "node", "zone"]
+    kind: Literal["drain", "node", "zone", "rollout"]
     message: str
     about: WorkloadKey
     domain: str = ""
     effect: str = ""
 
 
-def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMargin]:
+def lost_margins(reach: ChangeReach, expectations: Expectations) -> Iterator[LostMargin]:
     """Yield the margins that the change loses, except those that the expectations check."""
+    impact = reach.impact
     if expectations.drainable is None and impact.after.api_state.all(PodDisruptionBudget):
-        blocked_after = _blocked_evictions(impact.after)
-        blocked_before = _blocked_evictions(impact.before) if blocked_after else {}
-        for pdb_key, reason in blocked_after.items():
-            if pdb_key not in blocked_before:
-                yield LostMargin(
-                    "drain", f"PodDisruptionBudget {pdb_key.full_name} now blocks node drains: {reason}", pdb_key
-                )
-    if impact.may_need_more and not is_too_large(impact.after):
-        reached = _reached_by(impact)
-        if not expectations.survives_zones:
-            yield from _lost_tolerance(impact, FailureUnit.ZONES, reached)
-        if not expectations.survives_nodes:
-            yield from _lost_tolerance(impact, FailureUnit.NODES, reached)
-
-
-def _reached_by(impact: Impact) -> set[str]:
-    """Objects other than workloads, such as a PriorityClass, can concern any pod."""
-    sides = (impact.before.simulator, impact.after.simulator)
-    if impact.other_objects or impact.has_other_nodes:
-        return {node.name for side in sides for node in side.api_state.nodes}
-    return reached_nodes(*sides, {change.workload for change in impact.workloads})
+        yield from _lost_drains(impact)
+    if is_too_large(impact.after):
+        return
+    if reach.nodes and not expectations.survives_zones:
+        yield from _lost_tolerance(reach, FailureUnit.ZONES)
+    if reach.nodes and not expectations.survives_nodes:
+        yield from _lost_tolerance(reach, FailureUnit.NODES)
+    yield from _lost_rollout(reach)
 
 
 def is_too_large(result: SimulationResult | Simulator) -> bool:
@@ -78,48 +76,102 @@ def is_too_large(result: SimulationResult | Simulator) -> bool:
     return int(result.session.cluster.usage.pod_count.sum()) > MAX_PODS
 
 
-def _blocked_evictions(result: SimulationResult) -> dict[WorkloadKey, str]:
-    """Return the PDBs that stop the drain of a node, and why."""
+def _lost_drains(impact: Impact) -> Iterator[LostMargin]:
+    """Yield the PDBs that block a drain only after the change."""
+    guarded_after = dict(_guarded_pods(impact.after.api_state))
+    guarded_before = dict(_guarded_pods(impact.before.api_state)) if guarded_after else {}
+    changed = {change.workload for change in impact.workloads}
+    edited_namespaces = {key.namespace for key in impact.other_objects if key.kind == "PodDisruptionBudget"}
+    suspects = {
+        name: pod
+        for name, pod in guarded_after.items()
+        if name not in guarded_before
+        or pod.namespace in edited_namespaces
+        or impact.after.api_state.workload_of(pod) in changed
+    }
+    blocked_before = _blocked_evictions(
+        impact.before, {name: pod for name, pod in guarded_before.items() if name in suspects}
+    )
+    for key, reason in _blocked_evictions(impact.after, suspects).items():
+        if key not in blocked_before:
+            yield LostMargin("drain", f"PodDisruptionBudget {key.full_name} now blocks node drains: {reason}", key)
+
+
+def _blocked_evictions(result: SimulationResult, guarded: Mapping[str, Pod]) -> dict[WorkloadKey, str]:
+    """Drain the node of one pod for each of some PDBs. Return those that stop the drain, and why."""
     keys = {pdb.full_name: workload_key(pdb) for pdb in result.api_state.all(PodDisruptionBudget)}
     reasons: dict[WorkloadKey, str] = {}
-    guarded_nodes = dict(_guarded_nodes(result.api_state))
-    for node in dict.fromkeys(guarded_nodes.values()):
+    for node in dict.fromkeys(pod.spec.node_name for pod in guarded.values()):
         with Disruption(DisruptionKind.DRAIN, (node,)).trial(result.simulator) as drain_result:
             assert isinstance(drain_result, DrainSimulation)
             blocking = drain_result.blocking_pdbs
-        for pdb in (pdb for pdb in blocking if pdb.pdb_name in guarded_nodes):
+        for pdb in (pdb for pdb in blocking if pdb.pdb_name in guarded):
             names = format_names([other.pdb_name for other in blocking if set(other.pods) & set(pdb.pods)])
             overlap = f"the Eviction API rejects pods that several PDBs select ({names})"
             reasons.setdefault(keys[pdb.pdb_name], overlap if pdb.overlaps_other_pdbs else pdb.status_text)
     return reasons
 
 
-def _guarded_nodes(api_state: ApiState) -> Iterator[tuple[str, str]]:
-    """Yield each PDB that refuses an eviction now, with a node. A lack of capacity is the margin of a lost node."""
+def _guarded_pods(api_state: ApiState) -> Iterator[tuple[str, Pod]]:
+    """Yield each PDB that refuses an eviction now, with a pod. A lack of capacity is the margin of a lost node."""
     budgets = DisruptionBudgets(api_state)
     for pdb in budgets.all:
         for pod in filter(pdb.selects, api_state.candidate_pods(pdb.source.namespace, pdb.selector).values()):
             if api_state.find(Node, pod.spec.node_name) and not is_daemon_set_pod(pod) and budgets.refusing(pod):
-                yield pdb.source.full_name, pod.spec.node_name
+                yield pdb.source.full_name, pod
                 break
 
 
-def _lost_tolerance(impact: Impact, unit: FailureUnit, reached: Set[str]) -> Iterator[LostMargin]:
-    """Yield the first loss that hits a workload which no such loss hit before the change."""
-    sides = (impact.before.simulator, impact.after.simulator)
-    if any(len(failure_domains(side, unit)) < 2 for side in sides):
+def _lost_rollout(reach: ChangeReach) -> Iterator[LostMargin]:
+    """Yield the first Deployment whose next rollout would finish only without the change. Its own come first."""
+    impact = reach.impact
+    changed = {change.workload for change in impact.workloads}
+    namespaces = {key.namespace for key in (*changed, *impact.other_objects)}
+    suspects = []
+    for deployment in impact.after.api_state.all(Deployment):
+        key = workload_key(deployment)
+        earlier = impact.before.api_state.find(Deployment, key.name, key.namespace)
+        if earlier is None:
+            continue
+        has_new_strategy = earlier is not deployment and _surge_limits(earlier) != _surge_limits(deployment)
+        may_exceed_quota = key.namespace in namespaces and impact.after.session.quotas.quotas_in(key.namespace)
+        if has_new_strategy or (
+            reach.includes(key) and (may_exceed_quota or not _fits_surge_pod(deployment, impact.after))
+        ):
+            suspects.append(key)
+    suspects.sort(key=lambda key: (key not in changed, key))
+    if suspects and (
+        broken := RestartCheck(impact.before.simulator).first_broken_rollout(impact.after.simulator, suspects)
+    ):
+        yield LostMargin("rollout", as_sentence(broken.text).removesuffix("."), broken.workload)
+
+
+def _surge_limits(deployment: Deployment) -> tuple[int, int] | None:
+    return resolve_fenceposts(deployment, replica_count(deployment) or 0) if is_rolling_update(deployment) else None
+
+
+def _fits_surge_pod(deployment: Deployment, result: SimulationResult) -> bool:
+    """Return whether one more pod has a node. Each later pod of a rollout can usually take the place of an old one."""
+    session = result.session
+    (pod,) = expand_deployment(with_changed_template(deployment), desired_count=1).pods
+    with session.cluster.fork():
+        record = session.add_candidate(pod)
+        if isinstance(record, AdmissionRejection):
+            return False
+        nodes = session.cluster.present.mask
+        rejected = {row for _, rows in current_rejections(record, session, nodes) for row in rows}
+        return bool(len(rejected) < nodes.sum())
+
+
+def _lost_tolerance(reach: ChangeReach, unit: FailureUnit) -> Iterator[LostMargin]:
+    """Yield the first loss with a shortage that is new or has doubled, or that is sure to hit a safe workload."""
+    impact = reach.impact
+    if any(len(failure_domains(side.simulator, unit)) < 2 for side in (impact.before, impact.after)):
         return
-    before, after = (LossTrials(side, unit, reached) for side in sides)
-    for domain in filterfalse(after.is_proven_safe, after.domains):
-        with after.trial(domain) as trial:
-            obstacles = _newly_hit(impact, trial, domain, before)
-        workloads = sorted(obstacles, key=lambda key: (key not in impact.retried, key))
-        if workloads and impact.retried.isdisjoint(workloads) and not before.is_proven_safe(domain):
-            # Only timing may have spared these bystanders before the change, and hit them after it.
-            lucky = before.in_another_order(domain, set(workloads), are_short=True)
-            unlucky = after.in_another_order(domain, lucky, are_short=False)
-            workloads = [key for key in workloads if key not in unlucky]
-        if workloads:
+    search = _LossSearch(reach, FailureTolerance(zones=1) if unit is FailureUnit.ZONES else FailureTolerance(nodes=1))
+    for (domain,) in search.losses:
+        obstacles = search.new_victims((domain,))
+        if workloads := sorted(obstacles, key=lambda key: (key not in impact.retried, key)):
             kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
             obstacle = obstacles[workloads[0]]
             names = format_names([key.full_name for key in workloads if obstacles[key] == obstacle], 3)
@@ -129,39 +181,67 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit, reached: Set[str]) -> Ite
             return
 
 
-def _newly_hit(
-    impact: Impact, trial: SimulationResult, domain: str, before: LossTrials
-) -> dict[WorkloadKey, LossObstacle]:
-    """Return the workloads that a loss after the change leaves short of pods, unless they had no margin before."""
-    pods = {key: own[0] for key, own in by_workload(pending_first(trial.unscheduled)).items()}
-    lacked_pods = {pod.workload for pod in impact.before.tasks if pod.pending}
-    lacked_pods |= {pod.workload for pod in impact.after.not_created}
-    added = (pods.keys() & impact.added) - lacked_pods
-    # The manifest of an unchanged CronJob starts a run, which the cluster without the change only lacks for now.
-    unchanged_runs = {workload_key(obj) for obj in impact.after.spec.manifests if isinstance(obj, CronJob)}
-    unchanged_runs -= {change.workload for change in impact.workloads}
-    hit = pods.keys() - lacked_pods - added - unchanged_runs
-    contest = Contest(trial)
-    for exposure in before.known_exposures:
-        hit -= _without_margin(hit, exposure, contest, impact)
-    for exposure in before.exposures(domain, frozenset(hit)) if hit else ():
-        hit -= _without_margin(hit, exposure, contest, impact)
-        if not hit:
-            break
-    obstacles = {key: loss_obstacle(pods[key], trial) for key in hit | added}
-    # A new workload that is tied to its node or zone, as by a volume, never had that margin.
-    return {key: obstacle for key, obstacle in obstacles.items() if obstacle.is_capacity or key not in added}
+class _LossSearch:
+    """Tries each loss once with the change, and only as many without it as it takes to explain the result."""
+
+    def __init__(self, reach: ChangeReach, tolerance: FailureTolerance) -> None:
+        self._impact = impact = reach.impact
+        self._before = LossTrials(impact.before.simulator, tolerance, reach)
+        self._after = LossTrials(impact.after.simulator, tolerance, reach)
+        self._earlier: dict[Loss, LossOutcome] = {}
+        self._lacked_pods = {pod.workload for pod in impact.before.tasks if pod.pending}
+        self._lacked_pods.update(pod.workload for pod in impact.after.not_created)
+        self.losses = filterfalse(self._after.is_proven_safe, self._after.losses)
+
+    def new_victims(self, loss: Loss) -> dict[WorkloadKey, LossObstacle]:
+        """Return the workloads that a loss leaves short of pods because of the change."""
+        with self._after.trial(loss) as trial:
+            outcome = self._after.measure(loss, trial)
+            contest = Contest(trial)
+            harms_by_victim = {key: self._harms_of(key, outcome, contest) for key in outcome.causes}
+            harms = self._unexplained(loss, outcome, set[Harm]().union(*harms_by_victim.values()))
+            pods = by_workload(pending_first(trial.unscheduled))
+            obstacles = {
+                key: loss_obstacle(pods[key][0], trial) for key, own in harms_by_victim.items() if own & harms
+            }
+            is_certain = bool(harms) and (contest.is_shortage_proven or not contest.lacks_room)
+        if harms and not (is_certain and self._before.is_proven_safe(loss)):
+            harms = {harm for harm in harms if self._is_worse_in_most_orders(loss, harm)}
+        return {key: obstacle for key, obstacle in obstacles.items() if harms_by_victim[key] & harms}
+
+    def _harms_of(self, key: WorkloadKey, outcome: LossOutcome, contest: Contest) -> set[Harm]:
+        """Return the shortages that hit a workload, and the workload itself if no order of events would spare it."""
+        if key in self._lacked_pods:
+            return set()
+        shortages: set[Harm] = {harm for harm in outcome.causes[key] if isinstance(harm, Shortage)}
+        if key in self._impact.added and not shortages:
+            return set()  # a new workload that is tied to its node or zone, as by a volume, never had that margin
+        stake = contest.stakes.get(key)
+        return shortages if stake and stake.most >= stake.wanted else {*shortages, outcome.owners[key]}
+
+    def _unexplained(self, loss: Loss, outcome: LossOutcome, harms: set[Harm]) -> set[Harm]:
+        """Return the harms that no loss had before. Without growth, a shortage may drift between pools."""
+        pools = self._after.losses[loss]
+        may_drift = not any(change.grows for change in self._impact.workloads)
+        for other in sorted(self._before.losses, key=lambda other: (other not in self._earlier, other != loss)):
+            is_peer = may_drift or self._before.losses[other] == pools
+            if comparable := {harm for harm in harms if is_peer or not isinstance(harm, Shortage)}:
+                self._earlier[other] = self._before.outcome(other)
+                harms = harms - {harm for harm in comparable if not _is_worse(harm, self._earlier[other], outcome)}
+        return harms
+
+    def _is_worse_in_most_orders(self, loss: Loss, harm: Harm) -> bool:
+        order_count = min(self._impact.after.session.scheduler.options.orders or _ORDERS, _ORDERS)
+        votes = Counter([True])  # the first order
+        for order in map(EventOrder, range(1, order_count)):
+            if 2 * max(votes.values()) > order_count:
+                break
+            votes[_is_worse(harm, self._before.outcome(loss, order), self._after.outcome(loss, order))] += 1
+        return votes[True] > votes[False]
 
 
-def _without_margin(hit: Set[WorkloadKey], before: Exposure, after: Contest, impact: Impact) -> set[WorkloadKey]:
-    """Return the workloads that were hit before too, and those for which timing decides both before and after."""
-    exposed = set(before.short)
-    # The manifest of an operator's resource gives its name to the pods of that operator's workloads.
-    api_state = impact.before.api_state
-    for key, pods in earlier_pods(api_state.loaded, impact.after.spec.manifests).items():
-        if any(api_state.ownership.top_owner(pod) in before.short for pod in pods):
-            exposed.add(key)
-    for key in (hit & before.at_stake) - exposed:
-        if (stake := after.stakes.get(key)) and stake.most >= stake.wanted:
-            exposed.add(key)
-    return exposed
+def _is_worse(harm: Harm, before: LossOutcome, after: LossOutcome) -> bool:
+    """Return whether a harm is new, or a shortage has doubled. Any new pod adds a little to one that exists."""
+    if isinstance(harm, Shortage):
+        return after.amounts[harm] >= max(2 * before.amounts[harm], 1)
+    return after.amounts[harm] > 0 and not before.amounts[harm]

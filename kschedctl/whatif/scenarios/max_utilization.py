@@ -7,12 +7,15 @@ from decimal import Decimal
 from math import ceil
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.errors import UsageError
 from kschedctl.objects.node_selection import did_you_mean
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.units import format_sums
+from kschedctl.objects.units import format_sum, format_sums
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.headroom import falls_short, shortfall_advice
@@ -36,7 +39,45 @@ def _check(limits: Mapping[str, float], context: CheckContext) -> Iterator[Expec
             ("maxUtilization", resource),
             tuple(violations),
             pools=tuple(usages),
+            relative_title=f"the change asks for no more {resource} in a pool above {limit:g}%",
         )
+
+
+def compare_utilization(result: ExpectationResult, reach: ChangeReach) -> ExpectationResult:
+    """Measure the same pools without a change. It answers for those that it can use and makes fuller."""
+    before = reach.impact.before
+    pools = {}
+    for pool in result.pools:
+        nodes = {node.name for node in before.api_state.nodes if pool.group.includes(node)}
+        usage = before.utilization_after.total(nodes).get(pool.resource)
+        pools[pool.group] = replace(pool, before=usage if usage and usage.allocatable else None)
+
+    def compared(violation: Violation) -> Violation:
+        headroom = violation.headroom
+        if headroom is None or headroom.group is None or violation.wording is None:
+            return violation  # nothing could be measured
+        pool = pools[headroom.group]
+        is_spared = reach.loaded_nodes.isdisjoint(pool.nodes)
+        if pool.before is None:
+            return replace(violation, change="new", is_excusable=is_spared)
+        is_excusable = is_spared or pool.usage.requested_fraction <= pool.before.requested_fraction
+        violation = replace(violation, is_excusable=is_excusable, wording=_with_earlier_usage(violation.wording, pool))
+        if not falls_short(pool.before, headroom):
+            return replace(violation, change="new")
+        return replace(violation, change="existing" if is_excusable else "worse")
+
+    return replace(result, findings=tuple(map(compared, result.findings)), pools=tuple(pools.values()))
+
+
+def _with_earlier_usage(wording: Wording, pool: LimitedPoolUsage) -> Wording:
+    assert pool.before is not None
+    sentence = f"Without this change, the share is {percent_text(pool.before)}."
+    if (added := pool.usage.requested - pool.before.requested) > 0:
+        amount = f"{format_sum(pool.resource, added)} {pool.resource}"
+        sentence = (
+            f"The share is {percent_text(pool.before)} without this change, which puts {amount} more on those nodes."
+        )
+    return replace(wording, evidence=(sentence,))
 
 
 def _check_resource(resource: str, result: SimulationResult) -> None:
@@ -73,8 +114,6 @@ def _violations(pools: Sequence[LimitedPoolUsage], limit: float, result: Simulat
         )
         yield Violation(
             message,
-            amounts={pool.group.key: pool.usage.requested_fraction},
-            depends_on_placement=True,
             wording=Wording(message, advice=shortfall_advice(headroom, result, pool.usage, f" {place}")),
             headroom=headroom,
         )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
@@ -13,9 +12,9 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
 from kschedctl.whatif.beyond_help import pinned_workloads
-from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
-from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
+from kschedctl.whatif.scenarios.baseline import by_workload, cause_key
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType, integer_schema, object_schema
@@ -41,15 +40,17 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     title = f"survives the loss of {loss_text} ({assumption})"
     if tolerance.except_pinned:
         title += ", except for pinned pods"
+    domains = failure_domains(context.result.simulator, unit)
+    unreached = frozenset(name for name, nodes in domains.items() if context.spared_nodes.issuperset(nodes))
+    tolerance = replace(tolerance, unreached=unreached)
     survived: list[FatalFailure] = []
     on_survived = survived.append if context.result.spec.measures_slack else None
     fatal_failures = tolerance.fatal_failures(context.result.simulator, context.observer, context.workers, on_survived)
     max_failures = context.max_findings
     failures = list(islice(fatal_failures, max_failures and max_failures + 1))
     explained = (tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures])
-    failure_counts = Counter(key for failure in failures for key in by_workload(failure.pending))
     violations = [
-        _failure_finding(failure, tracked_pods, unit.singular, failure_counts)
+        _failure_finding(failure, tracked_pods, unit.singular)
         for failure in explained
         for tracked_pods in group_by_reason(failure.pending, cause_key) or [[]]
     ]
@@ -66,12 +67,12 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
         tight_trials=tolerance.tight_trials(survived),
         pinned=tuple(sorted(pinned)),
         pinned_obstacles=tuple(sorted(obstacles)),
+        tolerance=tolerance,
+        relative_title=f"the change does not make the loss of {loss_text} worse",
     )
 
 
-def _failure_finding(
-    failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str, failure_counts: Counter[WorkloadKey]
-) -> Violation:
+def _failure_finding(failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str) -> Violation:
     if failure.skip_reason:
         return Violation(failure.skip_reason)
     example_pod = pods[0]
@@ -90,11 +91,6 @@ def _failure_finding(
         describe(pods, workloads),
         parts=tuple(describe(own_pods, [key]) for key, own_pods in pods_by_workload.items() if workloads[1:]),
         cause=cause_key(example_pod),
-        amounts={
-            **displaced_amounts(failure.pending, set(workloads)),
-            **{f"{key}: failures": failure_counts[key] for key in workloads},
-        },
-        depends_on_placement=True,
         size=pod_count([pod for pod in failure.pending if pod.workload in pods_by_workload]),
     )
 

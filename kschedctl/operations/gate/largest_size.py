@@ -1,0 +1,176 @@
+"""Find the largest replica count or request with which a release keeps the spare capacity that a gate asks for.
+
+The author of a pull request often cannot add nodes, but can always ask for less.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.advice.definitions import Definitions
+from kschedctl.advice.fix import Fix
+from kschedctl.advice.question import FixOutcome
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind, risk_of_reduction
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.objects.json_patch import value_at
+from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
+from kschedctl.operations.shared.fixes.questions import Ask, fixes_among
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.node_planning.bisection import passing_between
+from kschedctl.whatif.scenarios.impact import Impact, WorkloadChange
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.replica_bounds import scale_target_key
+from kschedctl.workloads.workload import pod_template
+
+_MAX_FIELDS: Final = 4
+_MEBIBYTE: Final = 2**20
+_STEPS: Final = {CPU: 10, MEMORY: 16 * _MEBIBYTE}
+"""The precision of a request, in the scheduler's units."""
+_PODS_IN_ALL_RUNS: Final = 8_000
+"""Divided by the cluster's pods, this limits how often the whole scenario is run."""
+
+
+class _RaisedField(Struct, frozen=True):
+    """A count, or a request of a `resource`, that a manifest raises from `before` to `after`."""
+
+    owner: WorkloadKey
+    path: str
+    title: str
+    before: int
+    after: int
+    resource: str = ""
+
+    @property
+    def amounts(self) -> Sequence[int]:
+        """The amounts to try, in descending order. Zero would remove the workload or its request."""
+        step = _STEPS.get(self.resource, 1)
+        return range(self.before or step, self.after, step)[::-1]
+
+    def value(self, amount: int) -> int | str:
+        if self.resource == CPU:
+            return f"{amount}m"
+        if self.resource == MEMORY:
+            return str(amount) if amount % _MEBIBYTE else f"{amount // _MEBIBYTE}Mi"
+        return amount
+
+    def patch(self, amount: int) -> JsonPatch:
+        operation = {"op": "replace", "path": self.path, "value": self.value(amount)}
+        return JsonPatch(Reference(*self.owner).path, (operation,))
+
+    def step(self, amount: int, release: ManifestSet, *, is_largest: bool) -> ChangeStep:
+        text = f"Set {self.title} of {self.owner.full_name} to {self.value(amount)}"
+        # An alternative is shown without its edit, so the text has the line.
+        field_path = tuple(int(part) if part.isdecimal() else part for part in self.path.split("/")[1:])
+        place = release.locate_field(self.owner, field_path)
+        if place and place.file and place.line and not place.file.startswith(KUSTOMIZE_PREFIX):
+            text += f" in {place.file}:{place.line}"
+        if is_largest:
+            text += ", as before, because no increase passes" if amount == self.before else ", the most that passes"
+        if not self.resource:
+            return ChangeStep(
+                FixKind.UNDO, text, (self.patch(amount),), consequence="Check that this serves its load."
+            )
+        # Only an earlier request shows that the pods can run with much less.
+        risk = None if self.before else risk_of_reduction(self.after, amount)
+        return ChangeStep(FixKind.REQUEST, text, (self.patch(amount),), risk=risk)
+
+
+def largest_size_fixes(
+    impact: Impact, definitions: Definitions, ask: Ask, ask_briefly: Ask, blocked: Sequence[WorkloadKey]
+) -> list[Fix]:
+    """Return an edit of the first raised field that lets the scenario pass by itself, if there is one.
+
+    `ask_briefly` leaves out the losses and drains, so that most amounts are ruled out at little cost.
+    """
+    max_runs = max(_PODS_IN_ALL_RUNS // max(len(impact.after.session.loaded_pods), 1), 2)
+    outcomes: dict[str, FixOutcome] = {}
+
+    def ask_once(changes: Sequence[Change]) -> FixOutcome:
+        if (key := repr(list(changes))) not in outcomes:
+            outcomes[key] = ask(changes)
+        return outcomes[key]
+
+    for field in islice(_raised_fields(impact, definitions), _MAX_FIELDS):
+        if step := _largest_step(field, definitions.release, ask_once, ask_briefly, lambda: len(outcomes) < max_runs):
+            return fixes_among([[(step,)]], definitions, ask_once, blocked)
+    return []
+
+
+def _largest_step(
+    field: _RaisedField, release: ManifestSet, ask: Ask, ask_briefly: Ask, can_run: Callable[[], bool]
+) -> ChangeStep | None:
+    """Bisect the amounts of a field, first briefly and then in full. An amount that is not tried counts as failing."""
+    amounts = field.amounts
+    last = len(amounts) - 1
+    untried = []
+
+    def fails_briefly(index: int) -> bool:
+        return not ask_briefly([field.patch(amounts[index])]).passes
+
+    def fails(index: int) -> bool:
+        if not can_run():
+            untried.append(index)
+            return True
+        return not ask([field.patch(amounts[index])]).passes
+
+    if not amounts or fails_briefly(last):
+        return None
+    index = passing_between(fails_briefly, -1, last)
+    if fails(index):
+        if fails(last):
+            return None
+        index = passing_between(fails, index, last)
+    return field.step(amounts[index], release, is_largest=not untried)
+
+
+def _raised_fields(impact: Impact, definitions: Definitions) -> Iterator[_RaisedField]:
+    """Yield the fields of the manifests by which workloads grow, starting with the largest growth in cpu."""
+    for change in sorted((change for change in impact.workloads if change.grows), key=_added_cpu, reverse=True):
+        key = change.workload
+        for obj in definitions.release.objects:
+            is_autoscaler = isinstance(obj, HorizontalPodAutoscaler) and scale_target_key(obj) == key
+            if is_autoscaler or workload_key(obj) == key:
+                yield from _raised_counts(workload_key(obj), change, definitions)
+        yield from _raised_requests(key, impact, definitions)
+
+
+def _added_cpu(change: WorkloadChange) -> int:
+    before, after = (side.requests.get(CPU, 0) if side else 0 for side in (change.before, change.after))
+    return after - before
+
+
+def _raised_counts(owner: WorkloadKey, change: WorkloadChange, definitions: Definitions) -> Iterator[_RaisedField]:
+    document = definitions.document(Reference(*owner))
+    before = change.before.pods if change.before else 0
+    for path in ("/spec/replicas", "/spec/minReplicas", "/spec/parallelism", "/spec/jobTemplate/spec/parallelism"):
+        if isinstance(count := value_at(document, path), int) and count > max(before, 1):
+            yield _RaisedField(owner, path, f"the {path.rpartition('/')[2]}", before, count)
+
+
+def _raised_requests(key: WorkloadKey, impact: Impact, definitions: Definitions) -> Iterator[_RaisedField]:
+    if definitions.file_of(Reference(*key)) is None:
+        return
+    earlier = impact.before.api_state.ownership.workload(key)
+    old_containers = pod_template(earlier).spec.containers if earlier else ()
+    old_requests = {old.name: {**old.resources.limits, **old.resources.requests} for old in old_containers}
+    containers_path = "/".join(("", *map(str, template_path(key.kind)), "spec", "containers"))
+    for index, container in enumerate(value_at(definitions.document(Reference(*key)), containers_path) or ()):
+        for resource in _STEPS:
+            path = f"/resources/requests/{resource}"
+            quantities = old_requests.get(container.get("name"), {}).get(resource), value_at(container, path)
+            before, after = (to_saturated_units(resource, parse_quantity(each or 0)) for each in quantities)
+            if after > before:
+                yield _RaisedField(
+                    key, f"{containers_path}/{index}{path}", f"the {resource} request", before, after, resource
+                )

@@ -1,0 +1,76 @@
+"""Let the objects of a cluster stand in for the base revision of a release."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.errors import Place
+from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.apply import needs_recreating, with_live_state
+from kschedctl.simulation.store import Store
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.release import is_hook
+from kschedctl.workloads.replica_sets import template_changed
+from kschedctl.workloads.same_settings import has_same_settings
+from kschedctl.workloads.workload import pod_template, user_facing_key
+
+
+def deployed_keys(release: ManifestSet, cluster: Store) -> set[WorkloadKey]:
+    """Return the manifests that the cluster is known to run as they are."""
+    changed = {user_facing_key(obj) for obj in release.objects if not _is_deployed(obj, cluster)}
+    return set(map(user_facing_key, release.objects)) - changed
+
+
+def live_revision(release: ManifestSet, cluster: Store) -> ManifestSet:
+    """Return the workloads that a release leaves as they are. Applying them shows the problems that they have now.
+
+    They are the live objects and not the manifests, so that no mistake in a manifest is on both sides.
+    """
+    deployed = deployed_keys(release, cluster)
+    workloads = [obj for obj in release.pods_and_workloads if workload_key(obj) in deployed]
+    return _with_live_objects(ManifestSet(), workloads, cluster)
+
+
+def with_live_cron_jobs(base: ManifestSet, release: ManifestSet, cluster: Store) -> ManifestSet:
+    """Add the release's live CronJobs to its base. Applying one starts its next run, which comes in any case."""
+    known = set(map(workload_key, base.objects))
+    cron_jobs = [obj for obj in release.objects if isinstance(obj, CronJob) and workload_key(obj) not in known]
+    return _with_live_objects(base, cron_jobs, cluster)
+
+
+def _with_live_objects(base: ManifestSet, manifests: Sequence[TopLevel], cluster: Store) -> ManifestSet:
+    objects = [live for manifest in manifests if (live := _live_object(manifest, cluster))]
+    if base.raw_input is not None:  # its objects must match its documents
+        return replace(base, restarted=(*base.restarted, *objects))
+    places = (*base.source_locations, *(Place() for _ in objects))
+    return replace(base, objects=(*base.objects, *objects), source_locations=places)
+
+
+def _live_object(manifest: TopLevel, cluster: Store) -> TopLevel | None:
+    namespace, name = object_key(manifest)
+    return cluster.find(type(manifest), name, namespace)
+
+
+def _is_deployed(manifest: TopLevel, cluster: Store) -> bool:
+    live = _live_object(manifest, cluster)
+    if live is None or isinstance(manifest, Pod) or is_hook(manifest):
+        return False
+    if not (isinstance(manifest, WORKLOAD_TYPES) and isinstance(live, WORKLOAD_TYPES)):
+        return has_same_settings(live, manifest)
+    if _is_suspended(manifest) != _is_suspended(live):
+        return False
+    if replica_count(with_live_state(manifest, live)) != replica_count(live):
+        return False
+    if isinstance(manifest, Job):
+        return not needs_recreating(manifest, live)
+    return template_changed(pod_template(live), pod_template(manifest)) is False
+
+
+def _is_suspended(workload: TopLevel) -> bool:
+    return isinstance(workload, Job | CronJob) and bool(workload.spec.suspend)

@@ -1,0 +1,184 @@
+"""Decide whether a change makes the losses in a pool worse, by trying both sides in the same orders of events.
+
+On a full pool, one run says little: any new pod reshuffles which pods come last. A difference counts if the cluster
+never had that harm before, or if it shows in clearly more orders than its opposite.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from math import sqrt
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.simulation.order import EventOrder
+from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, attempts, can_repeat
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
+from kschedctl.whatif.scenarios.check_results import LossChange
+from kschedctl.whatif.scenarios.context import ScenarioInputs
+from kschedctl.whatif.scenarios.loss_trials import Harm, Loss, LossOutcome, LossTrials, LostPools, Shortage
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
+
+_MIN_ORDERS: Final = 5
+"""If a loss is worse in each of this many orders, the others are not tried."""
+
+
+def is_clearly_more(before: Sequence[int], after: Sequence[int]) -> bool:
+    """Apply a sign test to amounts from the same orders: the rises exceed the falls by two standard deviations."""
+    rises, falls = _rises_and_falls(before, after)
+    return rises == len(after) or rises - falls >= 2 * sqrt(rises + falls) > 0
+
+
+def _rises_and_falls(before: Sequence[int], after: Sequence[int]) -> tuple[int, int]:
+    pairs = list(zip(before, after, strict=True))
+    return sum(new > old for old, new in pairs), sum(new < old for old, new in pairs)
+
+
+class _Runs(Struct, frozen=True):
+    """The losses that leave pods unscheduled on one side, for each order."""
+
+    failures: Sequence[Sequence[LossOutcome]]
+
+    def worst(self, harm: Harm) -> list[int]:
+        """Return its amount after the worst loss of each order."""
+        return [max((outcome.amounts[harm] for outcome in run), default=0) for run in self.failures]
+
+    def losses_with(self, harm: Harm) -> list[int]:
+        """Return how many losses of each order have it."""
+        return [sum(outcome.amounts[harm] > 0 for outcome in run) for run in self.failures]
+
+    @property
+    def causes(self) -> set[Harm]:
+        outcomes = (outcome for run in self.failures for outcome in run)
+        return {harm for outcome in outcomes for harms in outcome.causes.values() for harm in harms}
+
+    @property
+    def failed_count(self) -> int:
+        return sum(map(bool, self.failures))
+
+
+class ComparedPools(Struct, frozen=True, dict=True):
+    """The losses in some pools, without and with a change."""
+
+    pools: LostPools
+    before: _Runs
+    after: _Runs
+
+    @cached_property
+    def worsened(self) -> dict[Harm, Literal["new", "worse"]]:
+        """The harms for which the change is to blame."""
+        victims = {owner for outcome in self.after.failures[0] for owner in outcome.owners.values()}
+        harms = [*filter(self._has_grown, self.after.causes), *filter(self._is_now_certain, victims)]
+        return {harm: "worse" if any(self.before.worst(harm)) else "new" for harm in harms}
+
+    @property
+    def is_always_worse(self) -> bool:
+        """Whether some harm has grown in every order."""
+        changes = (_rises_and_falls(self.before.worst(harm), self.after.worst(harm)) for harm in self.after.causes)
+        return any(rises == len(self.after.failures) for rises, _ in changes)
+
+    @property
+    def is_close(self) -> bool:
+        """Whether more orders could well reverse the result: a harm rises more often than not, but not clearly."""
+        amounts = [(self.before.worst(harm), self.after.worst(harm)) for harm in self.after.causes]
+        if any(is_clearly_more(before, after) for before, after in amounts):
+            return False
+        changes = (_rises_and_falls(before, after) for before, after in amounts)
+        return bool(self.worsened) or any(rises > falls + 1 for rises, falls in changes)
+
+    def figures(self) -> LossChange:
+        """Return how often a loss fails on each side, and the size of a shortage that has grown."""
+        names = sorted(pool.pool for pool in self.pools if pool.pool)
+        change = LossChange(names, len(self.after.failures), self.before.failed_count, self.after.failed_count)
+        sizes = [
+            (harm.resource, max(self.before.worst(harm)), max(self.after.worst(harm)))
+            for harm in self.worsened
+            if isinstance(harm, Shortage)
+        ]
+        for resource, before, after in sorted(sizes):
+            if after > before:
+                return replace(change, resource=resource, missing_before=before, missing_after=after)
+        return change
+
+    def _has_grown(self, harm: Harm) -> bool:
+        before = self.before.worst(harm)
+        if not any(before) or is_clearly_more(before, self.after.worst(harm)):
+            return True
+        return min(self.after.losses_with(harm)) > max(self.before.losses_with(harm))
+
+    def _is_now_certain(self, victim: WorkloadKey) -> bool:
+        """Return whether a workload lacks pods in every order, and either was mostly safe or never lacked as many."""
+        before = self.before.worst(victim)
+        fewest = min(self.after.worst(victim))
+        return fewest > max(before) or (fewest > 0 and 2 * before.count(0) > len(before))
+
+
+class _Side:
+    """The cluster without or with the change. It is built once for each order, and the losses are tried in forks."""
+
+    def __init__(
+        self, result: SimulationResult, inputs: ScenarioInputs, tolerance: FailureTolerance, reach: ChangeReach
+    ) -> None:
+        self._result = result
+        self._inputs = inputs
+        self._tolerance = tolerance
+        self._reach = reach
+        self._failures: dict[LostPools, list[list[LossOutcome]]] = {}
+        self.first = LossTrials(result.simulator, tolerance, reach)
+
+    def runs(self, pools: LostPools, order_count: int) -> _Runs:
+        failures = self._failures.setdefault(pools, [])
+        for number in range(len(failures), order_count):
+            trials = self._in_order(number) if number else self.first
+            outcomes = (trials.outcome(loss) for loss, own_pools in trials.losses.items() if own_pools == pools)
+            failures.append([outcome for outcome in outcomes if outcome.causes])
+        return _Runs(failures[:order_count])
+
+    def _in_order(self, number: int) -> LossTrials:
+        inputs = self._inputs
+        order = EventOrder(abs(inputs.options.seed) + number)
+        (attempt,) = attempts(Question(), inputs.base_session, inputs.options, self._result.spec, [order])
+        if attempt.result is None:  # the repeats of the release itself report an order that does not converge
+            return self.first
+        return LossTrials(attempt.result.simulator, self._tolerance, self._reach)
+
+
+class LossComparison:
+    """Compares the losses of one `survives` expectation, only in the pools about which it is asked."""
+
+    def __init__(self, reach: ChangeReach, inputs: ScenarioInputs, tolerance: FailureTolerance) -> None:
+        self._before = _Side(reach.impact.before, inputs, tolerance, reach)
+        self._after = _Side(reach.impact.after, inputs, tolerance, reach)
+        is_repeatable = can_repeat(inputs.base_session, inputs.options, inputs.spec)
+        self._asked_orders = inputs.options.orders if is_repeatable else 1
+        self.compared: dict[LostPools, ComparedPools] = {}
+
+    def pools_of(self, loss: Loss) -> LostPools | None:
+        """Return the pools of a loss, or None if the change does not reach it."""
+        return self._after.first.losses.get(loss)
+
+    def compare(self, pools: LostPools, min_orders: int = 0) -> ComparedPools:
+        """Try the losses in some pools on both sides, in as many orders as it takes."""
+        order_count = self._asked_orders or max(DEFAULT_ORDERS, min_orders)
+        compared = self._in_orders(pools, min(order_count, _MIN_ORDERS))
+        if not compared.is_always_worse:
+            compared = self._in_orders(pools, order_count)
+        if compared.is_close and not self._asked_orders:
+            compared = self._in_orders(pools, max(order_count, 2 * DEFAULT_ORDERS))
+        self.compared[pools] = compared
+        return compared
+
+    def harms_of(self, loss: Loss, workload: WorkloadKey) -> set[Harm]:
+        """Return what explains the pods that a workload lacks after a loss, in the first order with the change."""
+        outcome = self._after.first.outcome(loss)
+        if workload in outcome.causes:
+            return {outcome.owners[workload], *outcome.causes[workload]}
+        return {harm for harms in outcome.causes.values() for harm in harms}  # random ties chose another victim
+
+    def _in_orders(self, pools: LostPools, order_count: int) -> ComparedPools:
+        return ComparedPools(pools, self._before.runs(pools, order_count), self._after.runs(pools, order_count))
