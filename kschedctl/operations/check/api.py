@@ -32,6 +32,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector
 from kschedctl.objects.well_known import ACCEPT_RISKS
 from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.check.baseline import is_known, shortage_reports
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.shortfalls import StuckWorkloads
@@ -74,7 +75,7 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
         namespace: Check only the workloads in this namespace.
         selector: Check only the workloads whose own labels, or whose pods' labels, match this selector.
         fail_on: The mildest effect that makes the verdict no.
-        baseline: The report of an earlier run. Its risks do not count unless their effect is worse now.
+        baseline: The report of an earlier run. Its risks do not count unless their effect or shortage is worse.
         fail_mode: Whether the Node objects of failed nodes are deleted, or stay unreachable.
         is_fail_mode_assumed: Report it if a workload comes back only in that mode.
         only_first_step: Search only for the fixes behind the report's first step, which is all that a summary shows.
@@ -128,7 +129,7 @@ def _check(
 
     def excuses(impact: RiskImpact[BlockedWorkload]) -> bool:
         accepted = _accepted_kinds(impact.workload, risks.objects_of(impact.workload), SILENT)
-        return impact.disruption.kind in accepted or _is_known(impact, risks, question.baseline)
+        return impact.disruption.kind in accepted or is_known(impact, risks, question.baseline)
 
     def is_selected(pod: Pod) -> bool:
         key = cluster.records.store.workload_of(pod)
@@ -239,6 +240,7 @@ def _check_report(
         pools=list(pool_reports(risks.settled.session.cluster)),
         scale_ups=list(scale_up_reports(risks.search.scale_ups.new_nodes)),
         fewer_orders=risks.search.repeats.with_fewer_orders,
+        shortages=list(shortage_reports((risk for _, risk in rows), risks, question.baseline)),
     )
 
 
@@ -343,23 +345,13 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
         likelihood=worst.likelihood,
         expected=risk.is_expected,
         accepted=risk.kind in _accepted_kinds(risk.workload, risks.objects_of(risk.workload), observer),
-        known=_is_known(worst, risks, question.baseline),
+        known=all(is_known(impact, risks, question.baseline) for impact in risk.impacts),
         cause=blocked_report(risk.blocked).cause,
         group=0,
         root=chain_report(risk.blocked.chain) if risk.blocked.chain else None,
         lacks=risk.scarce_resource,
         pool=risk.pool if risk.scarce_resource else "",
     )
-
-
-def _is_known(impact: RiskImpact[BlockedWorkload], risks: ClusterRisks, baseline: Check | None) -> bool:
-    """A shortage makes much possible. That must not excuse what has since become certain."""
-    if baseline is None:
-        return False
-    ranks = baseline.likely_ranks if impact.likelihood == "certain" else baseline.worst_ranks
-    kind = impact.disruption.kind
-    rank = ranks.get((named(impact.workload), kind), ranks.get((named(risks.former_key(impact.workload)), kind)))
-    return rank is not None and rank <= impact.effect.rank
 
 
 def _accepted_kinds(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:

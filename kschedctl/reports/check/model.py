@@ -59,7 +59,7 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     ] = "certain"
     expected: Annotated[bool, doc("Whether it is true by design, as for a single replica.")] = False
     accepted: Annotated[bool, doc("Whether an annotation of the workload accepts it.")] = False
-    known: Annotated[bool, doc("Whether the baseline has it too, with an effect that is at least as bad.")] = False
+    known: Annotated[bool, doc("Whether the baseline has it, or the shortage behind it, and no milder.")] = False
     cause: BlockedCause
     group: Annotated[int, doc("Its index in `groups`.")]
     root: Annotated[ChainRoot | None, doc("The cause behind it, if it waits for another workload.")] = None
@@ -116,6 +116,26 @@ class PoolReserve(ReportObject, frozen=True, kw_only=True):
         return (self.after.allocatable - self.after.requested) / (self.after.allocatable or self.now.allocatable)
 
 
+class CapacityShortage(ReportObject, frozen=True, kw_only=True):
+    """The worst lack of capacity after one kind of event. Amounts are millicores for cpu, otherwise whole units."""
+
+    event: DisruptionKind
+    pool: Annotated[str, doc("The pool of the lost or drained node. Empty for a zone, or a node without a pool.")]
+    pools: Annotated[list[str], doc("The pools whose pods compete for the capacity that is left.")]
+    lacks: Annotated[list[str], doc("The resources that keep pods pending.")]
+    missing: Annotated[dict[str, int], doc("What those pods request, by resource.")]
+    spare: Annotated[
+        dict[str, dict[str, int]],
+        doc(
+            "For each of `pools`, and for all with commas between them: the allocatable amounts without the largest "
+            "node or zone, less the requests of the pods that can run nowhere else."
+        ),
+    ]
+    grown_from: Annotated[
+        dict[str, int], doc("What the baseline was `missing` of each resource that is scarcer.")
+    ] = {}
+
+
 class NeededScaleUp(ReportObject, frozen=True, kw_only=True):
     """The events of one kind whose results count on new nodes."""
 
@@ -144,6 +164,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
         list[DisruptionKind],
         doc("The events with so many pods that, without `--orders`, only those that decide the verdict are repeated."),
     ] = []
+    shortages: Annotated[list[CapacityShortage], doc("The sizes by which a later run compares shortages.")] = []
 
     @property
     def failing(self) -> list[WorkloadRisk]:

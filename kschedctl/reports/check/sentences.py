@@ -9,11 +9,12 @@ from typing import Final
 
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
-from kschedctl.objects.units import format_sum
+from kschedctl.objects.units import format_sum, format_sums
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode
@@ -264,3 +265,18 @@ def fail_mode_text(fail_mode: FailMode) -> str:
     """Say what is assumed about a lost node, and which option sets that."""
     outcome = "is removed from the cluster" if fail_mode is FailMode.GONE else "stays in the cluster, unreachable"
     return f"A lost node {outcome} (--fail-mode {fail_mode.value})"
+
+
+def grown_shortages(report: Check) -> list[str]:
+    """Give both sizes of the first shortage that has grown since the baseline, for each of the first two events."""
+    texts: dict[DisruptionKind, str] = {}
+    for shortage in sorted(report.shortages, key=lambda shortage: list(DisruptionKind).index(shortage.event)):
+        for resource, earlier in shortage.grown_from.items():
+            pools = list(filter(None, [shortage.pool] if shortage.pool else shortage.pools))
+            place = f" in {'pools' if pools[1:] else 'pool'} {join_names(pools, 3)}" if pools else ""
+            before, after = format_sums(resource, (earlier, shortage.missing[resource]))
+            subject = f"The shortage after a {DISRUPTION_LABELS[shortage.event]}{place}"
+            texts.setdefault(shortage.event, f"{subject} has grown from {before} to {after} {resource}.")
+    if DisruptionKind.NODE_LOSS in texts:
+        texts.pop(DisruptionKind.DRAIN, None)  # it moves the same pods
+    return list(texts.values())

@@ -64,7 +64,7 @@ def with_risks(
 
 
 def _subject(report: Check, rows: Sequence[RiskRow]) -> ScreenSubject:
-    warnings = []
+    warnings = sentences.grown_shortages(report)
     if report.untried:
         warnings.append(f"{join_names(list(map(short_name, report.untried)), 2)} could not be checked.")
     if report.failing and (risk := sentences.control_plane_risk(report)):  # a pass shows it as a note

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
+from itertools import compress
 from math import ceil, inf
 from typing import Final
 
@@ -130,6 +131,17 @@ class Contest:
     def lacks_room(self) -> bool:
         """Whether only a lack of room keeps some pending pod from a node."""
         return any(full.any() for full in self._full_by_pod.values())
+
+    @property
+    def lacking_resources(self) -> dict[TrackedPod, list[str]]:
+        """The pending pods that lack only room, each with the resources of which one of its nodes has too little."""
+        names = [*self._cluster.resources.names, "pods"]
+        lacking = {}
+        for pods in self._groups:
+            if (full := self._full_by_pod.get(pods[0])) is not None and full.any():
+                is_short = (self._free()[full].clip(0) < self._requests(self._records[pods[0]])).any(axis=0)
+                lacking.update({pod: list(compress(names, is_short)) for pod in pods if not pod.placed})
+        return lacking
 
     @property
     def is_shortage_proven(self) -> bool:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.whatif.risks.contest import SharedShortage, Stake
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
+from kschedctl.whatif.risks.shortage_sizes import ShortageSize
 from kschedctl.workloads import WorkloadKey
 
 T = TypeVar("T")
@@ -30,6 +31,7 @@ class RiskImpact(Struct, Generic[T], frozen=True):
         obstacle: Why the others do not. None if they are lost only because they ran on the failed nodes.
         likelihood: Whether it happens in every order of events, in most, or in a few.
         shortage: What it follows from, if no trial has shown it. It then has no `obstacle` yet.
+        size: The size of the shortage, if a loss or drain harms the workload only by a lack of capacity.
     """
 
     workload: WorkloadKey
@@ -39,6 +41,7 @@ class RiskImpact(Struct, Generic[T], frozen=True):
     obstacle: T | None = None
     likelihood: Likelihood = "certain"
     shortage: SharedShortage | None = None
+    size: ShortageSize | None = None
 
 
 def effect_of(kind: DisruptionKind, running: int) -> RiskEffect:
@@ -80,6 +83,7 @@ class ShortageImpacts(Struct, Generic[T], frozen=True):
         stakes: What the shortages mean for each workload, selected or not.
         running: The pods of the selected workloads before the disruption.
         is_open: Tells whether the user has neither accepted an impact nor has it in the baseline.
+        sizes: The shortage of each workload that nothing else harms.
     """
 
     disruption: Disruption
@@ -88,12 +92,13 @@ class ShortageImpacts(Struct, Generic[T], frozen=True):
     stakes: Mapping[WorkloadKey, Stake]
     running: Mapping[WorkloadKey, Sized]
     is_open: Callable[[RiskImpact[T]], bool]
+    sizes: Mapping[WorkloadKey, ShortageSize] = {}
 
     def revised(self) -> list[RiskImpact[T]]:
         """Return the observed impacts with their likelihood, and then those that other orders may have."""
         observed = [self._revised(impact) if impact.workload in self.stakes else impact for impact in self.observed]
         derived = [impact for key in self.stakes if self.running.get(key) for impact in self._derived(key, observed)]
-        impacts = [*observed, *derived]
+        impacts = [replace(impact, size=self.sizes.get(impact.workload)) for impact in (*observed, *derived)]
         for effect in () if self.has_orders else self._effects:
             stand_in = self._stand_in([own for own in impacts if own.effect is effect and own.workload in self.stakes])
             impacts = [replace(impact, likelihood="likely") if impact is stand_in else impact for impact in impacts]

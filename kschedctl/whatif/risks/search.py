@@ -26,6 +26,7 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.whatif.risks.contest import Contest, Stake
@@ -43,6 +44,7 @@ from kschedctl.whatif.risks.likelihood import RiskImpact, ShortageImpacts, effec
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUp, TrialScaleUps
 from kschedctl.whatif.risks.repeats import PlannedOrders, RepeatLimits
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
+from kschedctl.whatif.risks.shortage_sizes import ShortageMeter
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Workload, WorkloadKey
@@ -256,6 +258,11 @@ class RiskSearch(Generic[T]):
         return dict(sorted(domains.items()))
 
     @cached_property
+    def shortages(self) -> ShortageMeter:
+        """Measures the shortages of the trials."""
+        return ShortageMeter(self._simulator)
+
+    @cached_property
     def _workloads_by_node(self) -> dict[str, set[WorkloadKey]]:
         workloads: defaultdict[str, set[WorkloadKey]] = defaultdict(set)
         for key, pods in self.running.items():
@@ -388,6 +395,8 @@ class RiskSearch(Generic[T]):
         stakes: dict[WorkloadKey, Stake] = {}
         excluded: set[WorkloadKey] = set()
         examined: set[WorkloadKey] = set()
+        lacking: list[Mapping[TrackedPod, Sequence[str]]] = []
+        otherwise_harmed: set[WorkloadKey] = set()
         orders = PlannedOrders()
         while not orders.are_done(runs):
             with self._fork() as fork:
@@ -400,6 +409,9 @@ class RiskSearch(Generic[T]):
                 runs.append(self._impacts_of(disruption, result))
                 contest = Contest(result)
                 pending = {pod.workload for pod in result.pending}
+                lacking.append({} if disruption.workload else contest.lacking_resources)
+                otherwise_harmed |= {impact.workload for impact in runs[-1]} - pending
+                otherwise_harmed.update(pod.workload for pod in result.pending if pod not in lacking[-1])
                 if not disruption.workload and pending - examined - stakes.keys():
                     examined |= pending
                     stakes = contest.stakes | stakes
@@ -409,7 +421,11 @@ class RiskSearch(Generic[T]):
             if len(runs) > 1:
                 self.repeats.spare_cycles -= len(result.tasks)
         observed = merged_orders(runs) if runs[1:] else runs[0]
-        impacts = ShortageImpacts(disruption, observed, len(runs) > 1, stakes, self.running, self._is_open).revised()
+        exposed = {*stakes, *(pod.workload for run in lacking for pod in run)} - otherwise_harmed
+        sizes = self.shortages.sizes(disruption, lacking, exposed) if exposed else {}
+        impacts = ShortageImpacts(
+            disruption, observed, len(runs) > 1, stakes, self.running, self._is_open, sizes
+        ).revised()
         return [
             replace(impact, likelihood="likely")
             if impact.likelihood == "certain" and impact.workload in excluded
