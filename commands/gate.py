@@ -166,7 +166,7 @@ def gate(
         (output_format, writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
-    today_hint = "To accept the failures that exist without the release, add --only-new."
+    today_hint = "To accept the failures that exist without the release, add --only-new or --base."
     failure_counts = parse_survive(survive or (), "nodes=N or zones=N", today_hint if survive == ["today"] else None)
     utilization_limits = parse_max_utilization(max_utilization or ())
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)

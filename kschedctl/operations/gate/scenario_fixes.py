@@ -13,6 +13,7 @@ from kschedctl.advice.sources.placement_steps import placement_steps
 from kschedctl.advice.trials import without_preemption
 from kschedctl.causes.base import named
 from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.operations.gate.scenario_orders import without_trials
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
@@ -68,7 +69,10 @@ def scenario_advice(
             baseline, cluster=cluster.with_session(trial.session), question=question, release=trial.release
         )
         if result is not first and baseline.judges_change:
-            results, _ = changed.check(result)
+            # Comparing the losses takes many runs, so it waits until all else passes.
+            results, _ = replace(changed, expectations=without_trials(expectations)).check(result)
+            if expectations != without_trials(expectations) and all(outcome.passed for outcome in results):
+                results, _ = changed.check(result)
         elif result is not first:  # nothing is excused, so the first failures are enough
             inputs = changed.inputs(trial.release)
             results = check_expectations(expectations, result, trial.release, inputs, max_findings=_MAX_TRIALS)

@@ -42,13 +42,11 @@ def failing_workloads(scenario: ScenarioResult) -> list[Blocked]:
 
 
 def leads_without_workload(scenario: ScenarioResult) -> bool:
-    """Return whether the release preempts pods or overfills a pool at once, while its own pods all get a node."""
-    if not all(entry.during or entry.cause.type == "Preempted" for entry in failing_workloads(scenario)):
+    """Return whether the release preempts pods or overfills a pool at once, and blocks pods only later."""
+    if scenario.unchanged or not all(entry.during for entry in failing_workloads(scenario)):
         return False
     direct = (each for each in scenario.expectations if each.rule in ("no-preemption", "max-utilization"))
-    has_later_failure = any(entry.during for entry in failing_workloads(scenario))
-    is_own = any(not finding.excusable for expectation in direct for finding in expectation.findings)
-    return has_later_failure and is_own and not scenario.unchanged
+    return any(not finding.excusable for expectation in direct for finding in expectation.findings)
 
 
 def findings_about(scenario: ScenarioResult, entry: Blocked) -> list[GateFinding]:
