@@ -89,9 +89,13 @@ class KubectlStyleCommand(TyperCommand):
         return UsageError(f"unexpected argument {argument!r}", hint=hint)
 
     def invoke(self, ctx: Context) -> Any:
-        """Check the output files, derive the default for `-n` from other options, and run the command."""
+        """Check stdin and the output files, derive the default for `-n` from other options, and run the command."""
         from .output_files import guard_outputs
+        from .unread_stdin import refuse_unread_manifests
 
+        if "filename" in ctx.params and self.name != "gate":  # it checks later, because a scenario can read stdin
+            has_release = ctx.params["filename"] or ctx.params.get("kustomize")
+            refuse_unread_manifests(ctx, waits=self.name == "simulate" and not has_release)
         with guard_outputs(self.params, ctx.params):
             if "namespace" in ctx.params:
                 ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)

@@ -151,6 +151,7 @@ def gate(
     from .output import display_options, exit_code, print_report, reading_time, writer_for
     from .progress import progress_observer
     from .question_scope import QuestionScope
+    from .unread_stdin import refuse_unread_manifests
 
     context.with_resource(confine_links(os.environ.get(CHECKOUT_VARIABLE)))
     file_outputs = [
@@ -202,6 +203,7 @@ def gate(
             except_pinned=except_pinned,
             max_utilization=utilization_limits,
         )
+    refuse_unread_manifests(context, waits=not manifests, refuses_any_data=not (manifests or files))
     save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats
     for output_format, file_writer, path in file_outputs:

@@ -94,7 +94,7 @@ def guard_outputs(parameters: Sequence[Parameter], options: _Options) -> Iterato
     inputs: list[tuple[str, str]] = []
     # `render` checks its own inputs, after it has marked its earlier output as outdated.
     writes_directory = any((parameter.opts[0], parameter.metavar) == ("--output", "DIR") for parameter in parameters)
-    for flag, argument in _path_arguments(parameters, options):
+    for flag, argument in path_arguments(parameters, options):
         if flag in OUTPUT_OPTIONS or not writes_directory:
             _check_path(flag, argument)
         own_targets = list(OUTPUT_OPTIONS[flag](argument, options)) if flag in OUTPUT_OPTIONS else []
@@ -112,7 +112,8 @@ def takes_path(parameter: Parameter) -> bool:
     return bool(_PATH_METAVAR.search(parameter.metavar or ""))
 
 
-def _path_arguments(parameters: Sequence[Parameter], options: _Options) -> Iterator[tuple[str, str]]:
+def path_arguments(parameters: Sequence[Parameter], options: _Options) -> Iterator[tuple[str, str]]:
+    """Yield each value that can be a path, after its flag."""
     for parameter in parameters:
         values = options.get(parameter.name or "")
         if values is not None and takes_path(parameter):
