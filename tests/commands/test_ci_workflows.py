@@ -314,5 +314,9 @@ def test_workflows_and_action_steps_pass_actionlint(in_tmp_path):
 
 def test_gitlab_runs_jobs_without_rules_in_the_merge_request_pipeline():
     rules = GITLAB["workflow"]["rules"]
-    assert rules[0] == GITLAB["scheduling"]["rules"][0]
+    assert GITLAB["scheduling"]["rules"][0] in rules[:2]
     assert rules[-1] == {"when": "always"}
+
+
+def test_gitlab_keeps_the_pipeline_of_a_protected_branch():
+    assert GITLAB["workflow"]["rules"][0] == {"if": '$CI_COMMIT_REF_PROTECTED == "true"'}
