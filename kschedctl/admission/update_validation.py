@@ -97,8 +97,6 @@ def update_problems(
     }
     if _returns_to_beta_label(old_object, new_object):
         changes[_VOLUME_AFFINITY] = None
-    if gates and gates.mutable_volume_affinity:
-        changes.pop(_VOLUME_AFFINITY, None)
     paths = _changed_unread_fields(old_object, new_object, document or {}, is_complete=is_complete)
     if isinstance(old_object, Pod) and isinstance(new_object, Pod):
         applied_count = value_count((old_object.metadata.kschedctl_digests or {}).get(APPLIED_VALUES, ""))
@@ -116,6 +114,9 @@ def update_problems(
         omitted = [f"spec.{name}" for name in names.split() if not Field("", document)["spec"][name].is_set]
         removed = {*_removed_fields(old_object, new_object), "spec.successPolicy"}
         paths += [path for path in omitted if path in removed]
+    if gates and gates.mutable_volume_affinity:
+        changes.pop(_VOLUME_AFFINITY, None)
+        paths = [path for path in paths if path != _VOLUME_AFFINITY]
     for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
         problem = _immutable_error(Field(path, new_value), new_object, gates)
         hint = f"Restore the live {path}"
@@ -193,8 +194,8 @@ def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) 
             return Field("spec").forbidden(_CLAIM_MESSAGE)
         case Pod():
             return Field("spec").forbidden(_POD_MESSAGE)
-        case PersistentVolume() if field.path == _VOLUME_SOURCE:
-            return field.forbidden(f"{_VOLUME_SOURCE} is immutable after creation")
+        case PersistentVolume() if field.path.startswith((_VOLUME_SOURCE, "spec.csi.")):
+            return Field(_VOLUME_SOURCE).forbidden(f"{_VOLUME_SOURCE} is immutable after creation")
         case PriorityClass() if field.path == "value":
             return field.forbidden("may not be changed in an update.")
         case StorageClass() if field.path != "volumeBindingMode":
@@ -295,6 +296,7 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
             return {
                 _VOLUME_AFFINITY: _comparable_affinity(obj),
                 _VOLUME_SOURCE: (directory.path if directory else handle) or None,
+                "spec.csi.driver": (obj.spec.csi and obj.spec.csi.driver) or None,
                 "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),
             }
         case StorageClass():

@@ -34,7 +34,7 @@ _T = TypeVar("_T", bound=TopLevel)
 IMMUTABLE_SETTINGS: Final[Mapping[type, tuple[str, ...]]] = {
     StorageClass: ("parameters", "reclaimPolicy"),
     RuntimeClass: ("handler",),
-    PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs"),
+    PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs", "spec.csi.fsType", "spec.csi.volumeAttributes"),
 }
 _DIGESTED_TYPES: Final = frozenset(
     {Pod, Job, StatefulSet, NodePool, Ec2NodeClass, PersistentVolumeClaim, ScaledObject, *IMMUTABLE_SETTINGS}
@@ -51,6 +51,7 @@ _OPTIONAL_FIELDS: Final[Mapping[type, str]] = {
     Job: "backoffLimitPerIndex completionMode completions managedBy podFailurePolicy successPolicy",
     StatefulSet: "podManagementPolicy serviceName",
     PersistentVolumeClaim: "selector storageClassName volumeMode volumeName",
+    PersistentVolume: "nodeAffinity volumeMode",
 }
 SUSPENDED_SPEC: Final = "spec.template.spec"
 """The key for the pod spec of a suspended Job. The template's own digest covers annotations, which may change."""
@@ -172,8 +173,16 @@ def _count(value: object) -> int:
 def _settings(obj: TopLevel, data: Mapping[str, Any]) -> dict[str, object] | None:
     if isinstance(obj, StorageClass) and obj.metadata.uid and "reclaimPolicy" not in data:
         return None  # the API server always sets it
-    fields = {path: data.get("spec", data).get(path.removeprefix("spec.")) for path in IMMUTABLE_SETTINGS[type(obj)]}
-    return fields if normalized(fields) else None
+    fields = {path: _setting(data, path) for path in IMMUTABLE_SETTINGS[type(obj)]}
+    # Reduction drops the resource version, so with one, the fields of a CSI source are known to be unset.
+    is_whole_source = isinstance(obj, PersistentVolume) and obj.spec.csi and obj.metadata.resource_version
+    return fields if is_whole_source or normalized(fields) else None
+
+
+def _setting(data: Any, path: str) -> object:
+    for name in path.split("."):
+        data = (data or {}).get(name)
+    return data
 
 
 def _unread_fields(obj: TopLevel, spec: Mapping[str, Any]) -> dict[str, object] | None:

@@ -1,5 +1,7 @@
 """Fields of a live object that a manifest cannot change, or cannot remove by omitting them."""
 
+import json
+
 import pytest
 
 from kschedctl.causes.suspects.differences import undone_differences
@@ -8,6 +10,7 @@ from kschedctl.workloads.pod_template import template_path
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import cron_job
+from tests.support.input_files import write_list
 from tests.support.references import BASE
 from tests.support.running_workloads import on_nodes, running
 
@@ -52,6 +55,50 @@ def test_update_cannot_return_to_a_beta_label():
 
     assert "apply-rejected" in {finding["code"] for finding in result.report["findings"]}
     assert result.exit_code == 1
+
+
+def rejects_volume(live, edited):
+    live["metadata"] |= {"uid": "1", "resourceVersion": "1", "creationTimestamp": "2026-01-01T00:00:00Z"}
+    cli.run("snapshot", "convert", write_list("live.json", [m.node("a1"), live]), "-o", "snapshot.json")
+    release = write_list("release.json", [edited])
+    report = json.loads(cli.run("gate", release, "--no-fixes", "-c", "snapshot.json", "-o", "json").stdout)
+    return "apply-rejected" in {finding["code"] for finding in report["findings"]}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_rejected"),
+    [
+        ({}, {"driver": "other.example.com"}, True),
+        ({}, {"fsType": "xfs"}, True),
+        ({"fsType": "ext4"}, {"fsType": "xfs"}, True),
+        ({"fsType": "ext4"}, {"fsType": "ext4"}, False),
+        ({"fsType": "ext4"}, {}, False),
+        ({"volumeAttributes": {"share": "a"}}, {"volumeAttributes": {"share": "b"}}, True),
+        ({"volumeAttributes": {"share": "a", "id": "1"}}, {"volumeAttributes": {"share": "a"}}, False),
+    ],
+)
+def test_csi_source_is_immutable(old, new, is_rejected):
+    source = volume()["spec"]["csi"]
+
+    assert rejects_volume(volume(csi=source | old), volume(csi=source | new)) == is_rejected
+
+
+@pytest.mark.parametrize("was_applied", [True, False])
+def test_omitted_node_affinity_is_removed_only_if_kubectl_applied_it(was_applied):
+    live = volume()
+    edited = volume()
+    del edited["spec"]["nodeAffinity"]
+    last_applied = json.dumps(live if was_applied else edited)
+    live["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": last_applied}
+
+    assert rejects_volume(live, edited) == was_applied
+
+
+@pytest.mark.parametrize(("fields", "exit_code"), [({}, 0), ({"nodeAffinity": None}, 1)])
+def test_new_local_volume_needs_node_affinity(fields, exit_code):
+    release = [volume(csi=None, local={"path": "/data"}, **fields)]
+
+    assert cli.ask("gate --no-fixes --strict-caveats", BASE, release).exit_code == exit_code
 
 
 def workload(kind, cpu=100, **fields):

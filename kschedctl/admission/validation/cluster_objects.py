@@ -32,3 +32,5 @@ def validate_cluster_object(manifest: Field) -> Problems:
             yield from (spec[name].required() for name in ("accessModes", "capacity") if not spec[name].value)
             if _VOLUME_SETTINGS.issuperset(spec.mapping):
                 yield spec.required("must specify a volume type")
+            if spec["local"].is_set and not spec["nodeAffinity"].is_set:
+                yield spec["nodeAffinity"].required("Local volume requires node affinity")
