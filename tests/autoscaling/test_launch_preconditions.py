@@ -284,3 +284,35 @@ def test_upgrade_blocked_by_a_node_pool_limit_suggests_raising_it(ask):
 def test_kind_in_the_wrong_case_is_rejected(ask, kind):
     with pytest.raises(cli.NoAnswerError, match="did you mean NodePool"):
         ask(SIMULATE, c=cluster(), r=[pool() | {"kind": kind}, web()])
+
+
+def failing_scaler(waiting_reason, last_exit):
+    scaler = running(
+        "a", "scaler", template={"containers": [container(cpu="0", image=KARPENTER, limits={"memory": "300Mi"})]}
+    )
+    container_status = {"name": container()["name"], "state": {"waiting": {"reason": waiting_reason}}}
+    if last_exit:
+        container_status["lastState"] = {"terminated": {"reason": last_exit, "exitCode": 137}}
+    scaler[-1]["status"] = {"phase": "Running", "containerStatuses": [container_status], **NOT_READY["status"]}
+    return scaler
+
+
+@pytest.mark.parametrize(
+    ("waiting_reason", "last_exit", "verdict"),
+    [
+        ("CrashLoopBackOff", "OOMKilled", "no"),
+        ("CrashLoopBackOff", "Error", "unknown"),
+        ("ImagePullBackOff", "", "unknown"),
+        ("ContainerCreating", "", "yes"),
+    ],
+)
+def test_moving_a_failing_autoscaler_does_not_repair_it(ask, waiting_reason, last_exit, verdict):
+    budget = manifest("policy/v1", "PodDisruptionBudget", "other", selector={"matchLabels": {"app": "other"}})
+    objects = [*cluster(pool(), budget), *failing_scaler(waiting_reason, last_exit)]
+    assert ask("drain a -c c.json --autoscale --no-fixes", c=objects)[1]["verdict"] == verdict
+
+
+def test_new_template_may_repair_a_crashing_autoscaler(ask):
+    objects = [*cluster(pool()), *failing_scaler("CrashLoopBackOff", "OOMKilled")]
+    repaired = running("a", "scaler", template={"containers": [container(cpu="0", image=f"{KARPENTER}-1")]})[0]
+    assert ask(f"{SIMULATE} --no-fixes", c=objects, r=[repaired, web()])[1]["verdict"] == "yes"

@@ -21,7 +21,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import ContainerStatus, Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
@@ -31,6 +31,7 @@ from kschedctl.simulation.records import Record, Records, loaded_records, pvc_na
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.same_settings import has_same_settings
 
 if TYPE_CHECKING:
@@ -59,9 +60,7 @@ REFUSAL_STEPS: Final = {
 
 def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> AutoscalerOutage | None:
     """Return why an autoscaler cannot act, if its pods or its status show that."""
-    deployments = api_state.autoscaling.loaded.cached(
-        (_autoscaler_deployments, autoscaler), lambda: _autoscaler_deployments(api_state.original, autoscaler)
-    )
+    deployments = _loaded_deployments(api_state, autoscaler)
     first = next(
         (
             NamedObject(kind="Deployment", namespace=deployment.namespace, name=deployment.name)
@@ -71,6 +70,10 @@ def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> Autosc
     )
     if first and not any(_is_running(api_state, deployment) for deployment in deployments):
         return AutoscalerOutage(f"its Deployment {first.namespace}/{first.name} has no running pod", first)
+    failing_pods = _unrepaired_pods(api_state, autoscaler)
+    if first and failing_pods and all(_exceeds_limit(pod, deployments[0]) for pod in failing_pods):
+        text = f"its Deployment {first.namespace}/{first.name} is OOMKilled, and a new pod has the same memory limit"
+        return AutoscalerOutage(text, first)
     if silence := _silence(api_state, autoscaler, initializing=True):
         text = f"it has not finished starting (its status has been Initializing for {silence})"
         return AutoscalerOutage(text, first, is_stuck_starting=True)
@@ -93,6 +96,48 @@ def _can_act(api_state: ApiState, pod: Pod) -> bool:
     return is_ready(pod) or not _records(api_state).start_failure(pod)
 
 
+def _loaded_deployments(api_state: ApiState, autoscaler: AutoscalerName) -> list[Deployment]:
+    return api_state.autoscaling.loaded.cached(
+        (_autoscaler_deployments, autoscaler), lambda: _autoscaler_deployments(api_state.original, autoscaler)
+    )
+
+
+def _unrepaired_pods(api_state: ApiState, autoscaler: AutoscalerName) -> list[Pod]:
+    """Return an autoscaler's bound pods in the input, if a container fails in each and its template stays the same.
+
+    The simulation starts their replacements, but those are likely to fail in the same way.
+    """
+    deployments = _loaded_deployments(api_state, autoscaler)
+    pods = [pod for loaded in deployments for pod in api_state.original.descendant_pods(workload_key(loaded))]
+    bound_pods = [pod for pod in pods if pod.spec.node_name]
+    if any(is_ready(pod) or not _failing_containers(pod) for pod in bound_pods):
+        return []
+    return bound_pods if all(_keeps_template(api_state, loaded) for loaded in deployments) else []
+
+
+def _keeps_template(api_state: ApiState, loaded: Deployment) -> bool:
+    """Ignore the template's metadata, which a mere restart changes."""
+    current = api_state.find(Deployment, loaded.name, loaded.namespace)
+    old = loaded.spec.template
+    return current is not None and is_same_template(replace(current.spec.template, metadata=old.metadata), old)
+
+
+def _failing_containers(pod: Pod) -> list[ContainerStatus]:
+    return [
+        status for status in pod.status.all_container_statuses if status.failure_reason or status.has_crashed_again
+    ]
+
+
+def _exceeds_limit(pod: Pod, deployment: Deployment) -> bool:
+    """Return whether a container is killed at its template's limit. Without a limit, its node ran out of memory."""
+    for status in _failing_containers(pod):
+        limit = pod.spec.memory_limit_of(status.name)
+        is_killed = status.last_exit is not None and status.last_exit.reason == "OOMKilled"
+        if is_killed and limit and limit == deployment.spec.template.spec.memory_limit_of(status.name):
+            return True
+    return False
+
+
 def _has_no_groups(api_state: ApiState, deployments: list[Deployment]) -> bool:
     """Return whether Cluster Autoscaler runs without any node group, and the question gives it none."""
     status = autoscaler_objects(api_state.autoscaling).status
@@ -109,7 +154,12 @@ def _has_no_groups(api_state: ApiState, deployments: list[Deployment]) -> bool:
 
 
 def health_assumptions(api_state: ApiState, autoscaler: AutoscalerName) -> Iterator[str]:
-    """Point out an old status. It proves no outage, since it may be exported earlier or no longer be written."""
+    """Point out what suggests an outage, but proves none.
+
+    A container may fail because of its node. An old status may be exported earlier, or no longer be written.
+    """
+    if pods := _unrepaired_pods(api_state, autoscaler):
+        yield f"{autoscaler} fails in pod {pods[0].full_name}, and a new pod may fail too; repair it first"
     if silence := _silence(api_state, autoscaler, initializing=False):
         yield f"{autoscaler} has not updated its status for {silence}; check that it runs, and read its logs"
 
