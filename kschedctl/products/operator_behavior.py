@@ -7,9 +7,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kschedctl.products.fact import ProductFact
+
+
+class ValueRule(NamedTuple):
+    """Fields whose value must be a string that matches a pattern, and that pattern in words."""
+
+    fields: str
+    pattern: str
+    description: str
+
+
+_USUAL_SETTINGS: Final = (
+    "/(imagePullPolicy|logLevel|imagePullSecrets|terminationGracePeriodSeconds)/"
+    "|^/spec/.*[mM]etadata/(labels|annotations)/"
+)
 
 
 class OperatorBehavior(ProductFact, frozen=True, kw_only=True):
@@ -18,6 +32,10 @@ class OperatorBehavior(ProductFact, frozen=True, kw_only=True):
     Attributes:
         kinds: A regular expression for `GROUP/KIND`.
         editable: The fields, in addition to `COMMON_EDITS`, that are simulated or do not affect pods.
+        read_by_others: The fields that reach the pods of a related resource, as those of a Kafka reach its pools.
+        settings: The fields that at most restart pods, such as the application's own configuration.
+        doubtful_settings: Those that can be refused or need resources, followed by a line of their lowercase value.
+        value_rules: The values that the CRD or the webhook accepts.
         is_job: Whether the pods belong to one run, so that not even `COMMON_EDITS` are known to reach them.
         paused_by: The fields, followed by their values, that hold back an update.
         parent_label: The label that names the resource whose pause also holds back this one.
@@ -44,6 +62,10 @@ class OperatorBehavior(ProductFact, frozen=True, kw_only=True):
 
     kinds: str = ""
     editable: str = "(?!)"
+    read_by_others: str = "(?!)"
+    settings: str = _USUAL_SETTINGS
+    doubtful_settings: str = "(?!)"
+    value_rules: tuple[ValueRule, ...] = ()
     is_job: bool = False
     paused_by: str = "(?!)"
     parent_label: str = ""
@@ -76,17 +98,71 @@ COMMON_EDITS: Final = (
     "|/(imagePullSecrets|terminationGracePeriodSeconds)/|^/spec/.*[mM]etadata/(labels|annotations)/"
     "|/(containers|initContainers)/[^/]+/(name|env|envFrom|args|command)/"
 )
-"""A new image, other requests or placement, a count, and what only restarts a container."""
+"""A new image, other requests or placement, a count, and what only restarts a container.
+
+Such a field counts only where the derived pods depend on it.
+"""
 
 _UNPRIVILEGED: Final = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 _NON_ROOT: Final = {**_UNPRIVILEGED, "runAsNonRoot": True}
 _RESTRICTED: Final = {**_NON_ROOT, "seccompProfile": {"type": "RuntimeDefault"}}
 _SECRETS: Final = "/(secretName|secretKeyRef/name|secretRef/name)/$"
 _CONFIG_MAPS: Final = "/(configMap|configMapKeyRef|configMapRef)/name/$"
+_POSTGRES_SETTINGS: Final = (
+    "^/spec/(logLevel|imagePullPolicy|imagePullSecrets|serviceAccountTemplate/metadata)/"
+    "|^/spec/postgresql/(parameters|pg_hba|pg_ident|enableAlterSystem|promotionTimeout)/"
+    "|^/spec/managed/services/additional/[^/]+/serviceTemplate/metadata/(labels|annotations)/"
+    "|^/spec/managed/roles/[^/]+/(name|comment|ensure|passwordSecret|connectionLimit|validUntil|inRoles|inherit"
+    "|disablePassword|superuser|createdb|createrole|login|replication|bypassrls)/"
+)
+_FIXED_POSTGRES_PARAMETERS: Final = (
+    "allow_system_table_mods|archive_(mode|command|cleanup_command)|bonjour(_name)?|cluster_name|event_source"
+    "|(config|external_pid|hba|ident|promote_trigger)_file|data_(directory|sync_retry)|hot_standby|jit_provider"
+    r"|listen_addresses|port|logging_collector|log_(destination|directory|file_mode|filename|\w*rotation\w*)"
+    r"|primary_(conninfo|slot_name)|recovery_(target\w*|end_command|min_apply_delay)|restore_command"
+    r"|restart_after_crash|shared_preload_libraries|stats_temp_directory|temp_tablespaces|(syslog|unix_socket)_\w+"
+    r"|ssl|ssl_(\w+_file|ecdh_curve|passphrase_\w+|prefer_server_ciphers)|synchron(ous|ized)_standby_\w+"
+)
+"""The webhook refuses any value but the operator's own."""
+_DOUBTFUL_POSTGRES_SETTINGS: Final = (
+    rf"/parameters/({_FIXED_POSTGRES_PARAMETERS}|pg_failover_slots\.\w+)/"
+    r"|/parameters/(huge_pages/(?!off|try|$)|wal_level/(?!logical$|replica$|$)|[\w.$]*[^\w.$/])"
+    "|/parameters/(wal_log_hints|hot_standby_feedback|sync_replication_slots)/(?!(on|true|yes|1)?$)"
+    r"|/pg_hba/.*\$\{podselector:|/connectionLimit/-(?!1$)"
+)
+_POSTGRES_VALUES: Final = (
+    ValueRule("^/spec/imageName/", r"([^@]*:\d[^/@]*(@.*)?)?", "an image whose tag starts with the version"),
+    ValueRule("^/spec/imagePullPolicy/", "(Always|Never|IfNotPresent)?", "Always, Never or IfNotPresent"),
+    ValueRule("^/spec/logLevel/", "error|warning|info|debug|trace", "error, warning, info, debug or trace"),
+    ValueRule("^/spec/primaryUpdateMethod/", "switchover|restart", "switchover or restart"),
+    ValueRule("^/spec/affinity/podAntiAffinityType/", "(preferred|required)?", "preferred or required"),
+    ValueRule("^/spec/postgresql/parameters/.", ".*", "a string in quotes"),
+    ValueRule("^/spec/managed/roles/[^/]+/ensure/", "present|absent", "present or absent"),
+    ValueRule(
+        "^/spec/managed/roles/[^/]+/name/",
+        "(?!postgres$|streaming_replica$|pg_|cnpg_).*",
+        "a name that is not reserved",
+    ),
+)
+_PGBOUNCER_PARAMETERS: Final = (
+    "(autodb_idle|cancel_wait|client_(idle|login)|idle_transaction|query(_wait)?|reserve_pool|suspend)_timeout"
+    "|(default|min|reserve)_pool_size|max_(client_conn|(db|user)_connections|packet_size|prepared_statements)"
+    "|log_((dis)?connections|pooler_errors|stats)|(client|server)_tls_(ciphers|sslmode)|dns_(max|nxdomain)_ttl"
+    "|server_(check_(delay|query)|(connect|idle)_timeout|fast_close|lifetime|login_retry|reset_query(_always)?"
+    "|round_robin|tls_protocols)|tcp_(defer_accept|socket_buffer|keep(alive|cnt|idle|intvl)|user_timeout)"
+    "|(ignore_startup|track_extra)_parameters|application_name_add_host|auth_type|disable_pqexec|listen_backlog"
+    "|pkt_buf|sbuf_loopcnt|stats_period|verbose"
+)
+"""The webhook accepts only those on its list."""
 _ECK: Final[Mapping[str, Any]] = {
     "source": "elastic/cloud-on-k8s v3.5.0: pkg/controller/common/{unmanaged.go,volume/validations/validations.go,"
-    "deployment/reconcile.go,statefulset/reconcile.go}, pkg/controller/elasticsearch/validation/validations.go",
-    "editable": "/(nodeSets/[^/]+/(name|zoneAwareness)|secureSettings|revisionHistoryLimit)/",
+    "deployment/reconcile.go,statefulset/reconcile.go}, pkg/controller/elasticsearch/validation/validations.go, "
+    "pkg/controller/common/version/version.go, pkg/apis/elasticsearch/v1/fields.go",
+    "editable": "^/spec/(nodeSets/[^/]+/(name|zoneAwareness)|secureSettings|revisionHistoryLimit|version)/",
+    "settings": "^/spec/((nodeSets/[^/]+/)?config|.*/service/metadata/(labels|annotations))/",
+    "doubtful_settings": "/nodeSets/[^/]+/config/(node[./](?!attr|store.allow_mmap/false)|(discovery|network|path)[./]"
+    "|bootstrap[./]|cluster[./](name|initial_master_nodes)/|xpack[./](searchable|security[./](?!audit)))",
+    "value_rules": (ValueRule("^/spec/version/", r"\d+\.\d+\.\d+([-+].+)?", "a version with three parts"),),
     "paused_by": "co/managed/false|co/pause(-orchestration)?/true|/changeBudget/maxUnavailable/0$",
     "version_parts": 3,
     "merges_security_context": False,
@@ -96,6 +172,10 @@ _STRIMZI: Final[Mapping[str, Any]] = {
     "source": "strimzi/strimzi-kafka-operator 1.2.0: StorageDiff.java, PvcReconciler.java, AbstractOperator.java, "
     "KafkaConnectCluster.java, KafkaBridgeAssemblyOperator.java, Labels.java, kafka-versions.yaml",
     "editable": "/(rack|logging|livenessProbe|readinessProbe|maintenanceTimeWindows|kafkaExporter|deleteClaim)/",
+    "read_by_others": "^/spec/kafka/(version|image|resources|template/pod)/",
+    "settings": "^/spec/((kafka|zookeeper|cruiseControl)/)?config/"
+    r"|/template/(pod/(imagePullSecrets|terminationGracePeriodSeconds)|\w+/metadata/(labels|annotations))/",
+    "doubtful_settings": r"/config/[\w.]*(replication\.factor|min\.insync\.replicas|min\.isr|\.version)/",
     "paused_by": "/strimzi.io/pause-reconciliation/true",
     "dropped_labels": r"app\.kubernetes\.io/(?!(part-of|name|instance|managed-by)$)|kustomize\.toolkit\.fluxcd\.io",
     "version_parts": 2,
@@ -108,10 +188,14 @@ OPERATOR_BEHAVIORS: Final = (
     OperatorBehavior(
         kinds="postgresql.cnpg.io/Cluster",
         source="cloudnative-pg/cloudnative-pg v1.30.0: internal/controller/cluster_scale.go, pkg/specs/containers.go, "
-        "pkg/reconciler/persistentvolumeclaim/existing.go, internal/webhook/v1/cluster_webhook.go",
+        "pkg/reconciler/persistentvolumeclaim/existing.go, internal/webhook/v1/cluster_webhook.go, "
+        "pkg/postgres/configuration.go, api/v1/cluster_types.go",
         editable="^/spec/(enablePDB|nodeMaintenanceWindow|monitoring|description|primaryUpdateMethod"
-        "|backup/retentionPolicy|postgresql/parameters/(shared_buffers|max_connections|work_mem))/"
-        "|/(storageClass|storageClassName|resizeInUseVolumes|cnpg.io/hibernation)/$",
+        "|backup/retentionPolicy)/|^/metadata/annotations/cnpg.io/hibernation/"
+        "|/(storage|walStorage)/(storageClass|pvcTemplate/storageClassName|resizeInUseVolumes)/$",
+        settings=_POSTGRES_SETTINGS,
+        doubtful_settings=_DOUBTFUL_POSTGRES_SETTINGS,
+        value_rules=_POSTGRES_VALUES,
         paused_by="/cnpg.io/reconcil(iationLoop|ePodSpec)/disabled|^/spec/primaryUpdateStrategy/supervised",
         scales_down=True,
         expands_claims=True,
@@ -126,8 +210,10 @@ OPERATOR_BEHAVIORS: Final = (
     OperatorBehavior(
         kinds="postgresql.cnpg.io/Pooler",
         source="cloudnative-pg/cloudnative-pg v1.30.0: pkg/specs/pgbouncer/deployments.go, "
-        "internal/controller/pooler_update.go",
+        "internal/controller/pooler_update.go, internal/webhook/v1/pooler_webhook.go",
         editable="^/spec/(deploymentStrategy|monitoring|type|pgbouncer/(poolMode|paused))/",
+        settings=f"^/spec/(serviceTemplate/metadata|pgbouncer/(pg_hba|parameters/({_PGBOUNCER_PARAMETERS})))/",
+        value_rules=(ValueRule("^/spec/pgbouncer/parameters/.", ".*", "a string in quotes"),),
         paused_by="/cnpg.io/reconcilePodSpec/disabled",
         scales_down=True,
         secured_containers="pgbouncer|bootstrap-controller",
@@ -136,8 +222,15 @@ OPERATOR_BEHAVIORS: Final = (
     OperatorBehavior(
         kinds="rabbitmq.com/RabbitmqCluster",
         source="rabbitmq/cluster-operator v2.22.3: reconcile_scale_down.go, scaling.go, resource/statefulset.go, "
-        "rabbitmqcluster_controller.go; rabbitmq/rabbitmq-website: docs/upgrade.md",
+        "rabbitmqcluster_controller.go, rabbitmqcluster_types.go; rabbitmq/rabbitmq-website: docs/upgrade.md",
         editable="^/spec/(service|tls/secretName|skipPostDeploySteps|delayStartSeconds)/",
+        settings="^/spec/(rabbitmq/(additionalPlugins|(additional|advanced|env|erlangInet)Config)|imagePullSecrets"
+        "|terminationGracePeriodSeconds|override/(service|statefulSet)/metadata/(labels|annotations))/",
+        doubtful_settings=r"Config/.*(disk_free_limit|vm_memory_high_watermark\.absolute|total_memory_available)",
+        value_rules=(
+            ValueRule("^/spec/rabbitmq/additionalPlugins/", r"\w+", "a name of letters, digits and underscores"),
+            ValueRule("^/spec/rabbitmq/envConfig/", r"(?!.*(\$\(|`)).*", "free of command substitution"),
+        ),
         paused_by="/rabbitmq.com/pauseReconciliation/true",
         scales_only_to_zero=True,
         expands_claims=True,
@@ -170,7 +263,10 @@ OPERATOR_BEHAVIORS: Final = (
         source="prometheus-operator/prometheus-operator v0.93.0: pkg/prometheus/common.go, "
         "pkg/{prometheus/server,alertmanager}/{operator,statefulset}.go",
         editable=r"^/spec/(\w+Selector|retention|retentionSize|externalLabels|externalUrl|evaluationInterval|alerting"
-        "|scrapeInterval|logFormat|secrets|configMaps|serviceAccountName|enableAdminAPI|walCompression)/",
+        "|scrapeInterval|logFormat|secrets|configMaps|serviceAccountName|enableAdminAPI|walCompression|version)/",
+        settings="^/spec/(logLevel|imagePullPolicy|imagePullSecrets|terminationGracePeriodSeconds|enableFeatures|query"
+        "|remote(Write|Read)|thanos/(logLevel|version))/",
+        doubtful_settings="^/spec/remote.*/key/|/remote(Write|Read)/[^/]+/.+/name/",  # a Secret that may be missing
         paused_by="^/spec/(paused/true|updateStrategy/type/ondelete)",
         scales_down=True,
         secrets=f"{_SECRETS}|^/spec/(secrets/[^/]+|(thanos/objectStorageConfig|additionalScrapeConfigs)/name)/$",
@@ -183,11 +279,13 @@ OPERATOR_BEHAVIORS: Final = (
         kinds="serving.kserve.io/(InferenceService|ServingRuntime)",
         source="kserve/kserve v0.20.0: pkg/controller/v1beta1/inferenceservice/{controller.go,"
         "reconcilers/deployment/,reconcilers/hpa/}, config/runtimes/",
-        editable="/(storageUri|runtimeVersion|env|envFrom|args|timeout|serviceAccountName|serving.kserve.io/stop)/",
+        editable="/(storageUri|runtimeVersion|env|envFrom|args|timeout|serviceAccountName|serving.kserve.io/stop)/"
+        "|^/spec/(predictor|transformer|explainer)/(min|max)Replicas/",
         paused_by="^/metadata/annotations/serving.kserve.io/disable-auto-update/true",
         scales_down=True,
         keeps_replicas_if="/serving.kserve.io/autoscalerClass/external",
         has_runtime=True,
+        read_by_others="^/spec/(containers|nodeSelector|affinity|tolerations|schedulerName)/",
         secrets=_SECRETS,
         config_maps=_CONFIG_MAPS,
         secured_containers="storage-initializer|queue-proxy",
@@ -223,7 +321,8 @@ OPERATOR_BEHAVIORS: Final = (
     OperatorBehavior(
         kinds=r"sparkoperator.k8s.io/\w+",
         source="kubeflow/spark-operator 0093f43b: internal/controller/sparkapplication/event_filter.go",
-        editable="/(cores|coreRequest|coreLimit|memory|memoryOverhead|gpu|arguments|schedule|suspend)/",
+        editable="/(driver|executor)/(cores|coreRequest|coreLimit|memory|memoryOverhead|gpu)/"
+        "|^/spec/(template/)?(image|arguments|schedule|suspend)/",
         scales_down=True,
     ),
 )
@@ -241,11 +340,15 @@ STOCK_MODEL_FORMATS: Final = (
 )
 STOCK_STORAGE_SCHEMES: Final = "(gs|s3|pvc|file|https?|hdfs|webhdfs|oci|hf|modelscope)://"
 REFUSED_RABBITMQ_OVERRIDES: Final = (
-    "^/spec/override/statefulSet/spec/template/spec/(host(PID|IPC)/true|serviceAccountName/.|volumes/[^/]+/hostPath/"
+    "^/spec/override/statefulSet/spec/template/spec/(host(PID|IPC|Network)/true|serviceAccountName/."
+    "|volumes/[^/]+/hostPath/"
     "|(containers|initContainers)/[^/]+/securityContext/((privileged|allowPrivilegeEscalation)/true|runAsUser/0"
     "|(runAsNonRoot|readOnlyRootFilesystem)/false|capabilities/add/))"
 )
-"""validatePodSpecOverride in rabbitmq/cluster-operator v2.22.3, as fields followed by their values."""
+"""validatePodSpecOverride in rabbitmq/cluster-operator v2.22.3, as fields followed by their values.
+
+Only later versions refuse `readOnlyRootFilesystem` (commit dea6e34b).
+"""
 
 
 def operator_behavior(api_version: str, kind: str) -> OperatorBehavior:

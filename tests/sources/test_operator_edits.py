@@ -157,7 +157,7 @@ def apply(name, release, route, *, expands=False):
         ("search", "nodeSets.0.volumeClaimTemplates.0.spec.storageClassName", "other", 2),
         ("postgres", "imageName", "app:8.3", 0),
         ("postgres", "imageName", "app:7.3", 2),
-        ("postgres", "imageName", "app:latest", 2),
+        ("postgres", "imageName", "app:latest", 1),
         ("model", "predictor.model.storageUri", "ftp://m", 2),
         ("model", "predictor.model.storageUri", "gs://m", 0),
         ("postgres", "instances", 1, 0),
@@ -464,3 +464,85 @@ def test_paused_resource_gets_no_further_replica(is_paused, code):
     resource = edited("rabbit", "replicas", 3)
     resource["metadata"]["labels"] = {"rabbitmq.com/pauseReconciliation": is_paused}
     assert gate([*nodes("13Gi", 3), *RESOURCES["rabbit"][1]], [resource]).exit_code == code
+
+
+def objection_code(name, resource):
+    """Return the exit code of a strict gate, which only an objection to the edit may raise."""
+    old, objects = RESOURCES[name]
+    result = gate([*nodes("13Gi", 3), *objects], [resource], "--no-fixes", "--base", "base.json", base=[old])
+    assert ("custom-edit" in {finding["code"] for finding in result.report["findings"]}) == bool(result.exit_code)
+    return result.exit_code
+
+
+@pytest.mark.parametrize(
+    ("name", "misplaced", "proper", "value"),
+    [
+        ("postgres", "nodeSelector", "affinity.nodeSelector", {HOST: "n0"}),
+        ("postgres", "replicas", "instances", 3),
+        ("postgres", "image", "imageName", "app:8.3"),
+        ("postgres", "storage.storageClassName", "storage.storageClass", "other"),
+        ("postgres", "podMetadata.labels", "inheritedMetadata.labels", {"team": "a"}),
+        ("rabbit", "imageName", "image", "app:8.3.0"),
+        ("rabbit", "persistence.size", "persistence.storage", "10Gi"),
+        ("search", "nodeSets.0.version", "version", "8.3.0"),
+        ("prometheus", "template.containers", "containers", [{"name": "prometheus", "args": ["-v"]}]),
+        ("model", "maxReplicas", "predictor.maxReplicas", 2),
+    ],
+)
+def test_familiar_field_is_simulated_only_where_it_is_read(name, misplaced, proper, value):
+    assert [objection_code(name, edited(name, path, value)) for path in (misplaced, proper)] == [2, 0]
+
+
+def test_misplaced_field_of_a_new_database_is_uncertain():
+    assert gate(nodes("13Gi"), [edited("postgres", "nodeSelector", {HOST: "n0"})]).exit_code == 2
+
+
+@pytest.mark.parametrize(
+    ("name", "path", "healthy", "faulty", "code"),
+    [
+        ("postgres", "affinity.podAntiAffinityType", "required", "Required", 1),
+        ("postgres", "logLevel", "warning", "warn", 1),
+        ("postgres", "imageName", "host:5000/app:8.3@sha256:" + "a" * 64, "app@sha256:" + "1" * 64, 1),
+        ("postgres", "imageName", "app:8-trixie", "host:5000/app", 1),
+        ("postgres", "postgresql.parameters", {"log_statement": "ddl"}, {"log_destination": "stderr"}, 2),
+        ("postgres", "postgresql.parameters.max_connections", "200", 200, 1),
+        ("postgres", "postgresql.parameters.huge_pages", "off", "on", 2),
+        ("postgres", "postgresql.parameters.wal_level", "replica", "minimal", 2),
+        ("postgres", "postgresql.parameters.shared_buffers", "4096", "4097", 1),
+        ("postgres", "postgresql.parameters.shared_buffers", "1 GB", "1Gi", 1),
+        ("postgres", "postgresql.parameters.min_wal_size", "512MB", "1GB", 1),
+        ("postgres", "postgresql.pg_hba", ["host all all all md5"], ["host all all ${podselector:a} md5"], 2),
+        ("postgres", "managed.roles", [{"name": "reader", "login": True}], [{"name": "pg_reader"}], 1),
+        ("postgres", "managed.roles", [{"name": "a"}, {"name": "b"}], [{"name": "a"}, {"name": "a"}], 1),
+        ("pooler", "pgbouncer.parameters", {"max_client_conn": "500"}, {"listen_port": "1"}, 2),
+        ("rabbit", "image", "app:8.2.1-management", "app:stable", 2),
+        ("rabbit", "rabbitmq.additionalPlugins", ["rabbitmq_shovel"], ["rabbitmq-shovel"], 1),
+        ("rabbit", "rabbitmq.additionalConfig", "log.console.level = debug", "disk_free_limit.absolute = 50GB", 2),
+        ("rabbit", "rabbitmq.envConfig", "A=b", "A=$(b)", 1),
+        (
+            "rabbit",
+            "override.statefulSet.spec.template.spec",
+            {"terminationGracePeriodSeconds": 9},
+            {"hostNetwork": True},
+            2,
+        ),
+        ("search", "version", "8.3.0-SNAPSHOT", "8.3", 1),
+        ("search", "nodeSets.0.config", {"logger.level": "debug"}, {"cluster": {"name": "other"}}, 2),
+    ],
+)
+def test_setting_passes_unless_it_may_be_refused_or_need_resources(name, path, healthy, faulty, code):
+    assert [objection_code(name, edited(name, path, value)) for value in (healthy, faulty)] == [0, code]
+
+
+@pytest.mark.parametrize(("huge_pages", "is_refused"), [("8Gi", False), ("6Gi", True)])
+def test_huge_pages_must_hold_the_shared_buffers(huge_pages, is_refused):
+    resource = edited("postgres", "postgresql.parameters.shared_buffers", "8GB")
+    resource["spec"]["resources"]["limits"]["hugepages-2Mi"] = huge_pages
+    findings = gate(nodes("13Gi"), [resource], "--no-fixes").report["findings"]
+    assert ("custom-edit" in {finding["code"] for finding in findings}) == is_refused
+
+
+def test_setting_does_not_pass_if_a_restart_would_get_stuck():
+    old, pods = RESOURCES["pooler"]
+    new = edited("pooler", "pgbouncer.parameters.max_client_conn", "500")
+    assert gate([*nodes("5Gi"), *pods], [new], "--no-fixes", "--base", "base.json", base=[old]).exit_code == 2

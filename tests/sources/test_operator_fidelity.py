@@ -27,7 +27,7 @@ def pool(version="v1beta2", **spec):
 def elasticsearch(count=1, pod_spec=None, **node_set):
     spec = {"volumes": [{"name": "elasticsearch-data", "emptyDir": {}}]} | (pod_spec or {})
     node_set |= {"name": "a", "count": count, "podTemplate": {"spec": spec}}
-    return custom(ES, "Elasticsearch", version="9", nodeSets=[node_set])
+    return custom(ES, "Elasticsearch", version="9.0.0", nodeSets=[node_set])
 
 
 def affinity(labels, kind="podAntiAffinity"):

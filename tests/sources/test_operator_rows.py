@@ -44,7 +44,7 @@ BROKERS = running("core.strimzi.io/StrimziPodSet/x-p", "x-p-3 x-p-7", "kafka", l
 BOOTSTRAP = [{"name": "bootstrap-controller", "image": "operator"}]
 POOLERS = running("apps/ReplicaSet/x-h", "x-h-a x-h-b", "pgbouncer", labels=HASH, initContainers=BOOTSTRAP)
 PREDICTORS = running("apps/ReplicaSet/x-predictor-00001-h", "a b", "kserve-container", labels=PREDICTOR)
-KIBANAS = running("apps/ReplicaSet/x-kb-h", "a b", "kibana", labels=HASH | {"kibana.k8s.elastic.co/version": "9"})
+KIBANAS = running("apps/ReplicaSet/x-kb-h", "a b", "kibana", labels=HASH | {"kibana.k8s.elastic.co/version": "9.0.0"})
 OPERATORS = {
     "elasticsearch": (
         lambda memory: [
@@ -54,7 +54,11 @@ OPERATORS = {
         False,
     ),
     "kibana image": (lambda memory: [eck("Kibana", count=2, image="app:2", resources=size(memory))], KIBANAS, True),
-    "kibana version": (lambda memory: [eck("Kibana", count=2, version="10", resources=size(memory))], KIBANAS, False),
+    "kibana version": (
+        lambda memory: [eck("Kibana", count=2, version="10.0.0", resources=size(memory))],
+        KIBANAS,
+        False,
+    ),
     "beat": (
         lambda memory: [eck("Beat", type="filebeat", daemonSet={"podTemplate": sized("filebeat", memory)})],
         running("apps/DaemonSet/x-beat-filebeat", "a b", "filebeat"),

@@ -18,7 +18,7 @@ def sized(container, memory):
 
 
 def eck(kind, **spec):
-    return custom(f"{kind.lower()}.k8s.elastic.co", kind, **{"version": "9"} | spec)
+    return custom(f"{kind.lower()}.k8s.elastic.co", kind, **{"version": "9.0.0"} | spec)
 
 
 def strimzi(kind, name="x", **spec):

@@ -49,6 +49,9 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         unmodeled=(
             *spec.paths_in_use("plugins", "ephemeralVolumeSource"),
             *annotations.paths_in_use("cnpg.io/podPatch"),
+            # Other workloads have these fields, but a Cluster does not.
+            *spec.paths_in_use("replicas", "image", "nodeSelector", "tolerations"),
+            *spec["affinity"].paths_in_use("podAffinity", "podAntiAffinity"),
         ),
         unmodeled_update=spec.paths_in_use("instances"),
         is_instance=True,

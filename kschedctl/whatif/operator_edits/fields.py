@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
+from typing import Any, Final
 
+from msgspec.structs import replace
+
+from kschedctl.errors import InputError
 from kschedctl.objects.references import stored_form
 from kschedctl.products.operator_behavior import COMMON_EDITS, STORAGE_FIELDS
 from kschedctl.sources.custom_workloads import PodTemplateRule, TemplateSource
-from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.line_map import path_text
+from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
+from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.operators.rows import KindRows
 from kschedctl.sources.untyped_data import scalars_in, value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
@@ -18,13 +22,17 @@ from kschedctl.workloads.workload import pod_template
 
 _PRINTABLE: Final = re.compile(r"\d{1,6}(\.\d+)*([A-Za-z]{1,2})?|True|False")
 """Other values may be credentials."""
+_PROBE: Final = 0.123
+"""A value that no manifest has, and that has the wrong type for most fields."""
+_CONTAINER_SETTING: Final = re.compile(r"(.*/(?:containers|initContainers)/[^/]+/)(?:args|command|imagePullPolicy)/")
+"""Derived pods leave these out, so they count as read if their container is."""
 
 
 def check_fields(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate], sources: Sequence[TemplateSource]) -> None:
     """Check the differences from the base revision or the live resource."""
     behavior = edit.behavior
     vendor = ".".join(edit.document["apiVersion"].partition("/")[0].split(".")[-2:])
-    known = "|".join([COMMON_EDITS, *(() if behavior.kinds else _described_fields(sources))])
+    harmless = "|".join([behavior.settings, *(() if behavior.kinds else _described_fields(sources))])
     # All of a verbatim template is simulated, and so is all of a new group of pods.
     simulated = [template.path for template in templates if not (template.is_synthesized or behavior.is_job)]
     new_groups = [
@@ -40,9 +48,15 @@ def check_fields(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate], sour
             is_known = vendor not in field
         elif re.search(STORAGE_FIELDS, field):  # sizes are compared with the PVCs
             is_known = behavior.expands_claims and leaf.path[-1] in ("size", "storage") and field in edit.fields
+            is_known = is_known and _is_read(edit, field, sources)
+        elif behavior.is_job:
+            is_known = False
+        elif any(leaf.path[: len(path)] == path for path in simulated):
+            is_known = True
+        elif re.search(harmless, field):
+            is_known = not _is_doubtful_setting(edit, field)
         else:
-            is_known = bool(re.search(known, field)) and not behavior.is_job
-            is_known |= any(leaf.path[: len(path)] == path for path in simulated)
+            is_known = bool(re.search(COMMON_EDITS, field)) and _is_read(edit, field, sources)
         if not is_known:
             edit.object_to(leaf.path, f"The field {path_text(leaf.path)} {_change(edit, field)}.")
     is_compared = bool(edit.base or edit.live)
@@ -50,6 +64,50 @@ def check_fields(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate], sour
     if edit.changed_fields or not is_current:
         for path, evidence in edit.pauses.items():
             edit.object_to(path, evidence)
+
+
+def _is_doubtful_setting(edit: ResourceEdit, field: str) -> bool:
+    """Judge only the new lines, because a value can be a whole configuration file."""
+    old_lines, new_lines = (
+        set(str(fields[field].value).lower().splitlines()) if field in fields else set()
+        for fields in (edit.earlier_fields, edit.fields)
+    )
+    return any(re.search(edit.behavior.doubtful_settings, field + line) for line in new_lines - old_lines or [""])
+
+
+def _is_read(edit: ResourceEdit, field: str, sources: Sequence[TemplateSource]) -> bool:
+    """Return whether the derived pods depend on a field, by deriving them with another value in it."""
+    if field not in edit.fields or re.search(edit.behavior.read_by_others, field):
+        return True  # the removal of a field that nothing reads is harmless too
+    container = _CONTAINER_SETTING.match(field)
+    leaf = edit.fields.get(f"{container[1]}name/" if container else field, edit.fields[field])
+    document = dict(edit.document)
+    if leaf.path[-1] == "version":  # an image beside it would hide that it is read
+        document = _with_value(document, (*leaf.path[:-1], "image"), None)
+    try:
+        return _derived(_with_value(document, leaf.path, _PROBE), edit, sources) != _derived(document, edit, sources)
+    except (BadValueError, InputError):
+        return True
+
+
+def _with_value(data: Any, path: FieldPath, value: object) -> Any:
+    """Copy only along the path, so that a YAML alias elsewhere keeps its value."""
+    key, *rest = path
+    changed = copy(data)
+    changed[key] = _with_value(data[key], tuple(rest), value) if rest else value
+    return changed
+
+
+def _derived(
+    document: Mapping[str, Any], edit: ResourceEdit, sources: Sequence[TemplateSource]
+) -> list[EmbeddedTemplate]:
+    templates: list[EmbeddedTemplate] = []
+    for source in sources:
+        if isinstance(source, KindRows):
+            templates += source.pod_templates(document, edit.related)
+        else:
+            templates += source.pod_templates(document)
+    return [replace(template, unmodeled=(), row_gaps=()) for template in templates]
 
 
 def check_new_secrets(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate]) -> None:

@@ -11,7 +11,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.products.operator_behavior import COUNT_FIELDS
 from kschedctl.sources.embedded_template import EmbeddedTemplate
-from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.sources.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
 from kschedctl.workloads.running_resources import main_container
 
@@ -75,14 +75,22 @@ def check_roles_and_version(edit: ResourceEdit, template: EmbeddedTemplate, pod:
             changes.append((leaf.path, f":{edit.earlier_fields[field].value}", f":{leaf.value}"))
     for path, *images in changes:
         old, new = map(_version, images)
-        if old and not new and images[1].endswith(":latest"):
-            edit.object_to(path, "The tag latest does not show whether the new version can follow the running one.")
+        if old and not new and _hides_version(edit, images[1]):
+            edit.object_to(path, "The image's tag does not show whether the new version can follow the running one.")
         parts = min(behavior.version_parts, len(old), len(new))
         if parts < min(behavior.version_parts, 2):
             continue
         if new[:parts] < old[:parts] or new[0] > old[0] or (parts > 1 and new[1] - old[1] > behavior.max_minor_step):
             versions = " to ".join(".".join(map(str, version)) for version in (old, new))
             edit.object_to(path, f"The version changes from {versions}, which may be no supported upgrade path.")
+
+
+def _hides_version(edit: ResourceEdit, image: str) -> bool:
+    """Return whether the manifests name an image, and no version beside it. An omitted image is the operator's."""
+    values = list(scalars_in([document.get("spec") for document in (edit.document, *edit.related)]))
+    is_written = any(path[-1] in ("image", "imageName") and value == image for path, value in values)
+    has_version = any(path[-1] == "version" and "labels" not in path for path, _ in values)
+    return image.endswith(":latest") or (is_written and not has_version)
 
 
 def _version(image: str) -> list[int]:

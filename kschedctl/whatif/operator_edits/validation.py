@@ -5,17 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.operator_behavior import REFUSED_RABBITMQ_OVERRIDES, STOCK_STORAGE_SCHEMES
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.line_map import path_text
 from kschedctl.sources.operators.row_pods import PLACEMENT_FIELDS
-from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
+from kschedctl.whatif.operator_edits.postgres import validate_postgres
 
 
 def validate(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate]) -> None:
     """Object to settings that contradict each other, or that the operator's webhook refuses."""
+    _validate_values(edit)
     for path, minimum, parent in edit.settings(r"/(minReplicas|autoscaling.knative.dev/min-?[sS]cale)/\d{1,9}$"):
         maximum = str(parent.get(str(path[-1]).replace("min", "max")))
         if re.fullmatch(r"\d{1,9}", maximum) and 0 < int(maximum) < int(minimum):
@@ -30,9 +30,18 @@ def validate(edit: ResourceEdit, templates: Sequence[EmbeddedTemplate]) -> None:
         case "rabbitmq.com/RabbitmqCluster":
             _validate_rabbitmq(edit, templates[0])
         case "postgresql.cnpg.io/Cluster":
-            _validate_postgres(edit, templates)
+            validate_postgres(edit, templates)
         case "serving.knative.dev/(Service|Configuration)":
             _validate_revision(edit)
+
+
+def _validate_values(edit: ResourceEdit) -> None:
+    for rule in edit.behavior.value_rules:
+        for field, (path, value, _) in edit.fields.items():
+            if not re.search(rule.fields, field):
+                continue
+            if not (isinstance(value, str) and re.fullmatch(rule.pattern, value, re.DOTALL)):
+                edit.object_to(path, f"The field {path_text(path)} must be {rule.description}.", is_refused=True)
 
 
 def _validate_revision(edit: ResourceEdit) -> None:
@@ -52,7 +61,7 @@ def _validate_rabbitmq(edit: ResourceEdit, server: EmbeddedTemplate) -> None:
     if is_stopped and server.replicas and next_claim in edit.running.claims:
         edit.object_to(("spec", "replicas"), f"PVC {next_claim} shows that it had more replicas before it stopped.")
     for path, *_ in edit.settings(REFUSED_RABBITMQ_OVERRIDES):
-        edit.object_to(path, f"Its webhook, if that is installed, refuses {path_text(path[5:])} in the override.")
+        edit.object_to(path, f"Its webhook, if that is installed, may refuse {path_text(path[5:])} in the override.")
     claims = list(edit.settings("/volumeClaimTemplates/[^/]+/metadata/name/"))
     has_volume = any(
         edit.settings("/metadata/name/persistence$|/volumes/persistence/|^/spec/persistence/storage/0[a-z]*$")
@@ -60,24 +69,3 @@ def _validate_rabbitmq(edit: ResourceEdit, server: EmbeddedTemplate) -> None:
     if claims and not has_volume:
         evidence = "The overridden volumeClaimTemplates lack the volume persistence, which the containers mount."
         edit.object_to(claims[0].path, evidence, is_refused=True)
-
-
-def _validate_postgres(edit: ResourceEdit, instances: Sequence[EmbeddedTemplate]) -> None:
-    """Follow validateConfigurationChange, validateMaxSyncReplicas and validateResources."""
-    image = edit.changed_fields.get("/spec/imageName/")
-    has_new_parameters = any(field.startswith("/spec/postgresql/parameters/") for field in edit.changed_fields)
-    if image and has_new_parameters and any(edit.settings("^/spec/primaryUpdateMethod/switchover")):
-        evidence = "With primaryUpdateMethod switchover, the image and the parameters cannot change together."
-        edit.object_to(image.path, evidence, is_refused=True)
-    for path, count, _ in edit.settings(r"^/spec/(m(in|ax)SyncReplicas|postgresql/synchronous/number)/\d{1,9}$"):
-        if int(count) >= len(instances) and not any(edit.settings("/standbyNames(Pre|Post)/")):
-            evidence = f"The field {path_text(path)} is {count}, so it needs more instances than {len(instances)}."
-            edit.object_to(path, evidence, is_refused=path[-1] == "maxSyncReplicas")
-    requests = mapping_at(edit.document, "spec", "resources", "requests")
-    for _, value, _ in edit.settings("^/spec/postgresql/parameters/shared_buffers/"):
-        size = re.fullmatch(r"([0-9]{1,9}) *([kMGT])B", str(value))
-        if not (size and requests.get("memory")) or any(edit.settings("/hugepages-")):
-            continue
-        if parse_quantity(str(requests["memory"])) < parse_quantity(f"{size[1]}{size[2].upper()}i"):
-            evidence = f"The memory request of {requests['memory']} is less than shared_buffers, which is {value}."
-            edit.object_to(("spec", "resources", "requests", "memory"), evidence, is_refused=True)
