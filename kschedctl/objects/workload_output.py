@@ -14,9 +14,19 @@ _HOOK_MESSAGES: Final = {
 }
 """The reasons of a failed hook, each with all that a current kubelet writes in its Event."""
 _START_REASONS: Final = frozenset(
-    {"RunContainerError", "CreateContainerError", "StartError", "ContainerCannotRun", "CrashLoopBackOff", "Failed"}
+    {"RunContainerError", "CreateContainerError", "StartError", "ContainerCannotRun", "CrashLoopBackOff"}
 )
-"""With other reasons, a program that cannot be started is usually the node's, such as a mount helper."""
+"""Their message comes from the container runtime, each of which quotes the command in its own way."""
+_EVENT_PREFIX: Final = "Error: "
+"""The kubelet puts this before such a message in an Event with the reason Failed."""
+_KUBELET_MESSAGE: Final = (
+    r"(Err\w+|\w+(Error|BackOff|Failed)|InvalidImageName|RegistryUnavailable)$"
+    r"|[Bb]ack-off( \w+)?( restarting( failed container(=\S+ pod=\S+)?)?)?$"
+    r"|(secret|configmap)s? \S+ (not found|is forbidden)|couldn't find key |failed to sync \w+ cache"
+    r"|container has runAsNonRoot |container's runAsUser |cannot find volume |failed to (prepare|create) subPath "
+    r"|services have not yet been read"
+)
+"""The kubelet's own words under the same reasons. They name only objects."""
 
 # Each pattern ends where a quotation starts. Its end cannot be found, because it may hold anything or be cut off.
 _BEFORE_OUTPUT: Final = (
@@ -24,13 +34,21 @@ _BEFORE_OUTPUT: Final = (
     r"|(?:Liveness|Readiness|Startup) probe (?:failed|errored|warning)[ a-z]*: "
 )
 """Controllers repeat these words under reasons of their own."""
-_BEFORE_COMMAND: Final = (
-    r"\bexec: |\bexec (?=\.?/)|(?:executable(?: file)?|container process(?: \([^)]{0,40}\))?) (?=[`'\"\\])"
-    r"|CreateProcess:? |environment variable[^\"]{0,60}?(?=\\*\")"
+_BEFORE_RUNTIME_ERROR: Final = (
+    r"ContainerError|\bStartError|ContainerCannotRun|OCI runtime \w+ failed|container process|sub-container"
+    r"|(?:containerd|shim) task|[Ff]ailed to (?:create|start) container\b"
 )
+"""Likewise for a failed start."""
+_BEFORE_COMMAND: Final = r"\bexec(?=:| \.?/)|executable(?: file)?(?=[ :])|CreateProcess|environment variable"
+"""With a reason other than Failed, such a program is usually the node's, such as a mount helper."""
 _SYSTEM_ERROR: Final = (
     r"(?i)(?:executable file )?not found in \$PATH|no such file or directory|permission denied|exec format error"
     r"|is a directory|not a directory|argument list too long|operation not permitted|cannot find the file specified"
+    r"|no space left on device|read-only file system|cannot allocate memory|too many open files|input/output error"
+    r"|resource temporarily unavailable|device or resource busy|disk quota exceeded|no such device|invalid argument"
+    r"|context deadline exceeded|container init was OOM-killed|no command specified|invalid environment variable"
+    r"|failed to reserve container name|cannot load seccomp profile|apparmor profile not found|unable to find user"
+    r"|unresolvable CDI devices|driver/library version mismatch|driver not loaded"
 )
 
 
@@ -42,8 +60,18 @@ def without_workload_output(reason: str, message: str) -> str:
         return _HOOK_MESSAGES[reason]
     if output := re.search(_BEFORE_OUTPUT, message):
         message = f"{message[: output.end()]}***"
-    is_about_start = reason in _START_REASONS or "container process" in message or "ContainerError" in message
-    if is_about_start and (command := re.search(_BEFORE_COMMAND, message)):
-        system_errors = re.findall(_SYSTEM_ERROR, message[command.end() :])
-        return ": ".join([f"{message[: command.end()]}***", *system_errors[:1]])
+    if reason in _START_REASONS or (reason == "Failed" and message.startswith(_EVENT_PREFIX)):
+        error = message.removeprefix(_EVENT_PREFIX)
+        prefix = _EVENT_PREFIX if error != message else ""
+        return message if re.match(_KUBELET_MESSAGE, error) else prefix + _only_system_error(error)
+    if reason == "FailedCreatePodSandBox":  # a sandbox runs nothing of the workload
+        return message
+    pattern = f"{_BEFORE_RUNTIME_ERROR}|{_BEFORE_COMMAND}" if reason == "Failed" else _BEFORE_RUNTIME_ERROR
+    if (start := re.search(pattern, message)) and (error := message[start.end() :]):
+        return f"{message[: start.end()]}: {_only_system_error(error)}"
     return message
+
+
+def _only_system_error(error: str) -> str:
+    """Keep the last known error, which is the innermost one."""
+    return ": ".join(["***", *re.findall(_SYSTEM_ERROR, error)[-1:]])

@@ -17,38 +17,33 @@ from kschedctl.objects.field_errors import go_json
 from kschedctl.objects.go_semantics import quote, unquote
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.safe_text import map_strings
-from kschedctl.sources.credentials import MASK, mask_credentials
+from kschedctl.sources.credentials import (
+    CREDENTIAL_NAME,
+    ERROR_TYPE,
+    FIELD_ERROR,
+    MASK,
+    STRING,
+    URL,
+    is_harmless,
+    mask_credentials,
+    mask_settings,
+    mask_value,
+)
 
 T = TypeVar("T")
 
-_STRING: Final = r'"(?:[^"\\]|\\.)*"'
-_ERROR_TYPE: Final = "(?:Invalid|Unsupported|Duplicate) value|Not found"
-_FIELD_ERROR: Final = rf"\b({_ERROR_TYPE}): ({_STRING}|[\[{{].*[\]}}]|-?\d[^:]*)"
-"""The API server's form of an error, with its type and the value."""
 _PARENT_PATH: Final = r"(?:[\w.]|\[\d+\])++"
 _UNKNOWN_KEY: Final = rf"(?s)unknown field {_PARENT_PATH}\[(.+)\]$| \[?{_PARENT_PATH}\[(.+?)\]: field not declared"
 """A path has a key in brackets unless it is a plain name."""
-_URL: Final = r"""\b\w+://[^\s"']+"""
-_CREDENTIAL_NAME: Final = (
-    r"(?i:(?:access|account|api|private|secret)[-_]?key|passw(?:or)?d|pwd|signature|(?P<ambiguous>secret|token))="
-)
-"""The end of a credential's name in a connection string. An ambiguous one can also be a label, or name a Secret."""
-_CREDENTIAL: Final = rf"""(?P<name>{_CREDENTIAL_NAME})(?P<value>\\?"[^"]+"|'[^']+'|[^\s;"']+)"""
-_MAY_NEED_MASK: Final = f'{_ERROR_TYPE}|unknown field|://|/image"'.encode()
+_MAY_NEED_MASK: Final = f'{ERROR_TYPE}|unknown field|://|/image"'.encode()
 # Each pattern takes the longest match, because a value can contain anything, including the text that follows it.
 _VALUES_IN_ERRORS: Final = (
     (r"\bthe (string|number) (?:\".*\"|-?\d[-+.\w]*)", r"a \1"),
     (r"\bgot ['\"\[{\d-].*", "got another value"),
     (r"^.* (is not a valid|is out of range)", r"the value \1"),
-    (_FIELD_ERROR, r"\1"),
+    (FIELD_ERROR, r"\1"),
 )
 
-_VARIABLE: Final = r"\$[{(]\w+[})]|\$[A-Z_]+\b|\$?\{\{[ .\w]+\}\}|<[-a-zA-Z_ ]+>"
-_WORD: Final = r"[a-z]{0,20}(?:[A-Z][a-z]{1,15}){0,5}[A-Z]{0,3}|[a-z]{0,3}\d{1,5}[a-zA-Z]{0,2}"
-"""A word in lowercase or camel case, or a short number with a prefix or unit, such as `v1` or `512Mi`."""
-_SIGNS: Final = r"\W*|.{0,4}|@[a-z]+|(?:\d\d?\b|[A-Z]{3}\b|[-*/,? ])+"
-"""An operator, a few characters or a cron schedule."""
-_MAX_SPACES: Final = 2
 _MAX_SHORTENED_LENGTH: Final = 200
 
 
@@ -59,28 +54,13 @@ def without_values(message: str) -> str:
     return message
 
 
-def mask_value(value: str) -> str:
-    """Return a rejected value if it reads as a name, an amount or a variable. Otherwise keep at most its `KEY=`."""
-    if _is_harmless(value):
-        return value
-    key, _, rest = value.partition("=")
-    return f"{key}={MASK}" if rest.strip("=") and _is_harmless(key) else MASK
-
-
 def mask_image(image: str) -> str:
     """Return an image name without its login, or mask all of it if another part is neither valid nor harmless."""
     login = re.fullmatch(r"(?s)(\w+://|)[^@].*@([^@]+/.*)", image)
     parts = re.split("[/:]|@(?=sha)", login[2] if login else image)
-    if not all(re.fullmatch("[-a-z0-9_.]*", part) or _is_harmless(part) for part in parts):
+    if not all(re.fullmatch("[-a-z0-9_.]*", part) or is_harmless(part) for part in parts):
         return MASK
     return f"{login[1]}{MASK}@{login[2]}" if login else image
-
-
-def _is_harmless(value: str) -> bool:
-    text = re.sub(_VARIABLE, "", value).strip()
-    words = re.split("[-_./+% ]", text.lower() if text.isupper() else text)
-    is_name = text.count(" ") <= _MAX_SPACES and all(re.fullmatch(_WORD, word) for word in words)
-    return is_name or re.fullmatch(_SIGNS, text) is not None
 
 
 def masked(report: T) -> T:
@@ -88,14 +68,9 @@ def masked(report: T) -> T:
     encoded = msgspec.json.encode(report, enc_hook=str)
     if re.search(_MAY_NEED_MASK, encoded):
         report = _with_masked_values(report)
-    if re.search(_CREDENTIAL_NAME.encode(), encoded):
-        report = map_strings(report, lambda text: re.sub(_CREDENTIAL, _masked_credential, text))
+    if re.search(CREDENTIAL_NAME.encode(), encoded):
+        report = map_strings(report, mask_settings)
     return report
-
-
-def _masked_credential(match: re.Match[str]) -> str:
-    is_name = match["ambiguous"] and all(map(_is_harmless, re.split("[:,=)]", match["value"])))
-    return match[0] if is_name else match["name"] + MASK
 
 
 def _with_masked_values(report: T) -> T:
@@ -105,7 +80,7 @@ def _with_masked_values(report: T) -> T:
     for value, mask in dict(pair for part in parts for pair in _masks_in(part)).items():
         if mask != value:
             # The error of a parser quotes only the word that it cannot read.
-            masks |= {word: MASK for word in re.findall(r"\w+", value) if not (word in mask or _is_harmless(word))}
+            masks |= {word: MASK for word in re.findall(r"\w+", value) if not (word in mask or is_harmless(word))}
             masks |= dict.fromkeys(_spellings(value), mask)
     masks = {text: mask for text, mask in masks.items() if not any(text in name for name in names)}
     if not masks:
@@ -132,10 +107,10 @@ def _masks_in(part: object) -> Iterator[tuple[str, str]]:
         return
     values = [match[1] or match[2] for match in re.finditer(_UNKNOWN_KEY, part)]
     # A lookahead finds the errors that follow a list too, whose end the pattern does not know.
-    for _, written in re.findall(f"(?={_FIELD_ERROR})", part):
-        values += map(unquote, re.findall(_STRING, written))
+    for _, written in re.findall(f"(?={FIELD_ERROR})", part):
+        values += map(unquote, re.findall(STRING, written))
     yield from ((value, mask_value(value)) for value in values)
-    yield from ((url, mask) for url in re.findall(_URL, part) if (mask := mask_credentials(url)) != url)
+    yield from ((url, mask) for url in re.findall(URL, part) if (mask := mask_credentials(url)) != url)
 
 
 def _spellings(value: str) -> set[str]:

@@ -25,7 +25,7 @@ from kschedctl.objects.karpenter import CONTROLLER_IMAGE
 from kschedctl.objects.meta import Int32, KubeObject, TopLevel
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
-from kschedctl.sources.evidence import bounded
+from kschedctl.sources.evidence import bounded, stored_message
 from kschedctl.sources.line_map import path_text
 from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError, decode
 
@@ -147,7 +147,7 @@ def _parse_status(status_text: str) -> AutoscalerStatus:
                 unhealthy=group.health.status == "Unhealthy",
                 backoff=group.scale_up.status == "Backoff",
                 backoff_code=bounded(str(group.scale_up.backoff_info.error_code)),
-                backoff_message=bounded(group.scale_up.backoff_info.error_message),
+                backoff_message=stored_message(group.scale_up.backoff_info.error_message),
             )
             for group in decode(raw_status, _StatusDocument).node_groups
         ),

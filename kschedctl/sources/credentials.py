@@ -1,4 +1,4 @@
-"""Remove the credentials of URLs from messages."""
+"""Mask what may be secret in a message: the credentials in URLs and settings, and rejected values."""
 
 from __future__ import annotations
 
@@ -8,6 +8,22 @@ from typing import Final
 MASK: Final = "***"
 _SCHEME_END: Final = re.compile("://?")
 """Kustomize also prints a URL as a cleaned path, with one slash."""
+STRING: Final = r'"(?:[^"\\]|\\.)*"'
+ERROR_TYPE: Final = "(?:Invalid|Unsupported|Duplicate) value|Not found"
+FIELD_ERROR: Final = rf"\b({ERROR_TYPE}): ({STRING}|[\[{{].*[\]}}]|-?\d[^:]*)"
+"""The API server's form of an error, with its type and the value."""
+URL: Final = r"""\b\w+://[^\s"']+"""
+CREDENTIAL_NAME: Final = (
+    r"(?i:(?:access|account|api|private|secret)[-_]?key|passw(?:or)?d|pwd|signature|(?P<ambiguous>secret|token))="
+)
+"""The end of a credential's name in a connection string. An ambiguous one can also be a label, or name a Secret."""
+_CREDENTIAL: Final = rf"""(?P<name>{CREDENTIAL_NAME})(?P<value>\\?"[^"]+"|'[^']+'|[^\s;"']+)"""
+_VARIABLE: Final = r"\$[{(]\w+[})]|\$[A-Z_]+\b|\$?\{\{[ .\w]+\}\}|<[-a-zA-Z_ ]+>"
+_WORD: Final = r"[a-z]{0,20}(?:[A-Z][a-z]{1,15}){0,5}[A-Z]{0,3}|[a-z]{0,3}\d{1,5}[a-zA-Z]{0,2}"
+"""A word in lowercase or camel case, or a short number with a prefix or unit, such as `v1` or `512Mi`."""
+_SIGNS: Final = r"\W*|.{0,4}|@[a-z]+|(?:\d\d?\b|[A-Z]{3}\b|[-*/,? ])+"
+"""An operator, a few characters or a cron schedule."""
+_MAX_SPACES: Final = 2
 
 
 def mask_credentials(text: str) -> str:
@@ -27,3 +43,40 @@ def _masked_word(word: str) -> str:
     if query and "/" in word:
         address = f"{path}?{MASK}"
     return word[:start] + address
+
+
+def mask_message(message: str) -> str:
+    """Mask a recorded message by the rules for published reports, so that it can be stored."""
+    message = re.sub(URL, lambda url: mask_credentials(url[0]), message)
+    message = re.sub(FIELD_ERROR, lambda error: re.sub(STRING, _masked_string, error[0]), message)
+    return mask_settings(message)
+
+
+def _masked_string(quoted: re.Match[str]) -> str:
+    return f'"{mask_value(quoted[0][1:-1])}"'
+
+
+def mask_settings(text: str) -> str:
+    """Mask the values of settings such as `password=`."""
+    return re.sub(_CREDENTIAL, _masked_credential, text)
+
+
+def mask_value(value: str) -> str:
+    """Return a rejected value if it reads as a name, an amount or a variable. Otherwise keep at most its `KEY=`."""
+    if is_harmless(value):
+        return value
+    key, _, rest = value.partition("=")
+    return f"{key}={MASK}" if rest.strip("=") and is_harmless(key) else MASK
+
+
+def is_harmless(value: str) -> bool:
+    """Return whether a value reads as a name, an amount or a variable."""
+    text = re.sub(_VARIABLE, "", value).strip()
+    words = re.split("[-_./+% ]", text.lower() if text.isupper() else text)
+    is_name = text.count(" ") <= _MAX_SPACES and all(re.fullmatch(_WORD, word) for word in words)
+    return is_name or re.fullmatch(_SIGNS, text) is not None
+
+
+def _masked_credential(match: re.Match[str]) -> str:
+    is_name = match["ambiguous"] and all(map(is_harmless, re.split("[:,=)]", match["value"])))
+    return match[0] if is_name else match["name"] + MASK

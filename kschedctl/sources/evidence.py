@@ -31,6 +31,7 @@ from kschedctl.objects.meta import FieldOwnership, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.sources.credentials import mask_message
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
 _T = TypeVar("_T", bound=TopLevel)
@@ -79,6 +80,11 @@ _MANAGED_DECODER: Final = msgspec.json.Decoder(_Managed)
 def bounded(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
     """Cut recorded text to a maximum length."""
     return text if len(text) <= max_length else f"{text[: max_length - 3]}..."
+
+
+def stored_message(message: str) -> str:
+    """Return a message as a snapshot keeps it. It is masked first, because half a URL does not show its password."""
+    return bounded(mask_message(message))
 
 
 class Evidence:
@@ -148,7 +154,7 @@ class Evidence:
                     name=event.name, namespace=event.namespace, creation_timestamp=event.metadata.creation_timestamp
                 ),
                 reason=bounded(reason, _MAX_WORD_LENGTH),
-                message=bounded(event.message),
+                message=stored_message(event.message),
                 source=replace(event.source, component=bounded(event.component, _MAX_WORD_LENGTH)),
                 reporting_component="",
             )

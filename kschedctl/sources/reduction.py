@@ -15,9 +15,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.admission_policies import MutatingPolicySpec
+from kschedctl.objects.cluster_autoscaler import NodeGroupStatus
 from kschedctl.objects.conditions import reports_problem
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ServiceSpec
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
 from kschedctl.objects.node import Node, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
@@ -28,7 +30,8 @@ from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
 from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata
 from kschedctl.sources.auxiliary_objects import embedded_configuration
-from kschedctl.sources.evidence import bounded, is_healthy
+from kschedctl.sources.credentials import mask_message
+from kschedctl.sources.evidence import is_healthy, stored_message
 from kschedctl.sources.field_types import FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 from kschedctl.sources.policy_reduction import without_injected_values
@@ -173,7 +176,7 @@ def _generic_metadata(metadata: Mapping[str, object], keep_annotations: Annotati
 def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     if status.message:
         is_kubelets = status.reason == "Evicted" or status.message.startswith("Pod was rejected")
-        status = replace(status, message=bounded(status.message) if is_kubelets else "")
+        status = replace(status, message=stored_message(status.message) if is_kubelets else "")
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,
@@ -188,7 +191,9 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         condition for condition in status.conditions if condition.type in _POD_CONDITIONS or _is_unready(condition)
     ]
     unscheduled = [
-        condition for condition in kept if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
+        replace(condition, message=mask_message(condition.message))
+        for condition in kept
+        if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
     ]
     others = [_reduce_pod_condition(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
     return replace(status, conditions=(*others, *unscheduled))
@@ -215,7 +220,7 @@ def _container_statuses(
         has_failed = has_exited and status.last_exit and (state.waiting or not is_healthy(pod_status))
         kept_state = None
         if state.waiting and state.waiting.reason:
-            kept_state = replace(state, waiting=replace(state.waiting, message=bounded(state.waiting.message)))
+            kept_state = replace(state, waiting=replace(state.waiting, message=stored_message(state.waiting.message)))
         elif (state.terminated and has_failed) or (state.running and is_initializing):
             kept_state = state
         elif state.running and has_resources:
@@ -231,7 +236,7 @@ def _container_statuses(
 def _reduce_pod_condition(condition: Condition) -> Condition:
     """Keep why a pod is disrupted or not resized. The message of Ready only lists its containers."""
     is_telling = condition.type != "Ready" and reports_problem(condition)
-    return replace(_without_message(condition), message=bounded(condition.message) if is_telling else "")
+    return replace(_without_message(condition), message=stored_message(condition.message) if is_telling else "")
 
 
 def _without_message(condition: Condition) -> Condition:
@@ -243,7 +248,7 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
     """Keep the message and times only if the condition reports a problem."""
     is_bad_when_true = condition.type in _FAILURE_CONDITIONS or condition.type.endswith("Error")
     if (condition.status == "True") == is_bad_when_true or reports_problem(condition):
-        return replace(condition, message=bounded(condition.message))
+        return replace(condition, message=stored_message(condition.message))
     if condition.type == "QuotaReserved":  # Kueue preempts the Workloads that were admitted last
         return replace(condition, message="")
     return TimedCondition(type=condition.type, status=condition.status, reason=condition.reason)
@@ -267,6 +272,8 @@ _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
     TimedCondition: lambda condition, _: _reduce_timed_condition(condition),
+    CoreEvent: lambda event, _: replace(event, message=stored_message(event.message)),
+    NodeGroupStatus: lambda group, _: replace(group, backoff_message=stored_message(group.backoff_message)),
     Pod: _reduce_pod,
     PodSpec: _reduce_pod_spec,
     Node: lambda node, _: _reduce_node(node),

@@ -45,11 +45,16 @@ def cluster_with(container_status, event_message=""):
         (
             "Stalled",
             f'{RUNC} exec: "./a {SECRET}": stat ./a {SECRET}: no such file or directory: unknown',
-            f"{RUNC} exec: ***: no such file or directory",
+            f"{RUNC} ***: no such file or directory",
         ),
-        ("RunContainerError", f'{RUNC} exec: \\"a {SECRET}...', f"{RUNC} exec: ***"),
-        ("Failed", f"executable file `{SECRET}` not found in $PATH", "executable file ***: not found in $PATH"),
-        ("CreateContainerError", f'invalid environment variable "A={SECRET}"', "invalid environment variable ***"),
+        ("Stalled", f"web-1: OCI runtime start failed: [a {SECRET}]", "web-1: OCI runtime start failed: ***"),
+        ("RunContainerError", f'{RUNC} exec: \\"a {SECRET}...', "***"),
+        ("RunContainerError", f"starting sub-container [a {SECRET}]: exec format error", "***: exec format error"),
+        ("RunContainerError", f"{RUNC} container init was OOM-killed", "***: container init was OOM-killed"),
+        ("CrashLoopBackOff", f"a new runtime cannot run {SECRET}", "***"),
+        ("Failed", f"Error: {SECRET} broke a new runtime: permission denied", "Error: ***: permission denied"),
+        ("Failed", f"executable file `{SECRET}` not found in $PATH", "executable file: ***: not found in $PATH"),
+        ("CreateContainerError", f'invalid environment variable "A={SECRET}"', "***: invalid environment variable"),
     ],
 )
 def test_record_keeps_only_what_failed(record_type, reason, message, kept):
@@ -65,7 +70,11 @@ def test_record_keeps_only_what_failed(record_type, reason, message, kept):
         ("CreateContainerConfigError", 'secret "db" not found'),
         ("Failed", 'Failed to pull image "web:2": not found'),
         ("FailedMount", 'exec: "mount.nfs": executable file not found in $PATH'),
-        ("RunContainerError", f"{RUNC} container init was OOM-killed (memory limit too low?)"),
+        ("Failed", "Error: ImagePullBackOff"),
+        ("Failed", 'Error: secret "db" not found'),
+        ("Failed", "Error: couldn't find key url in ConfigMap shop/web"),
+        ("CrashLoopBackOff", "back-off 5m0s restarting failed container=main pod=web_shop(1)"),
+        ("FailedCreatePodSandBox", f"{RUNC} container init was OOM-killed (memory limit too low?)"),
         ("PreStartHookError", "not enough cpus available to satisfy request"),
         ("PostStartHookError", ""),
     ],
@@ -100,3 +109,22 @@ def test_redaction_keeps_a_reason_only_if_it_is_one_word():
 
     assert "CrashLoopBackOff" in output
     assert SECRET not in output
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["cannot reach https://me:{}@example.com/a", "mount -o password={} failed", 'name: Invalid value: "{}": bad'],
+)
+def test_snapshot_masks_messages_as_published_reports_do(text):
+    message = text.format(SECRET)
+    pod = s.pod("web-abc-1", s.LIVE_RS, waiting="ErrImagePull")
+    pod["status"]["containerStatuses"][0]["state"]["waiting"]["message"] = message
+    pod["status"]["conditions"] = [{"type": "PodScheduled", "status": "False", "message": message}]
+    node = s.node("a1")
+    node["status"]["conditions"] = [{"type": "Ready", "status": "False", "message": message}]
+    export = write_list("cluster.json", [node, s.LIVE, s.LIVE_RS, pod, s.event(pod, "FailedMount", message, 1)])
+
+    snapshot = cli.run("snapshot", "convert", export, "--to", "snapshot").stdout
+
+    assert SECRET not in snapshot
+    assert snapshot.count("***") == 4
