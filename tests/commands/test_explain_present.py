@@ -22,7 +22,7 @@ APART = ["a1", "b1"]
 BACKGROUND = placed(APART, PLAIN, "other")
 WEB = "explain shop/deploy/web"
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=3)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
 def soft(app="web", **fields):
@@ -55,7 +55,6 @@ UNEVEN = {
 
 
 @pytest.mark.slow
-@pytest.mark.all_orders
 @pytest.mark.parametrize("cause", UNEVEN)
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     others, spec, is_guess, step = UNEVEN[cause]

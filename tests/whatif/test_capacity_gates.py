@@ -11,7 +11,7 @@ from tests.support.cluster_autoscaler import deployment, group, status
 from tests.support.input_files import write_files
 from tests.support.own_formats import scenario
 
-pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.slow(keep=2)]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 TINY = app("tiny", "a", "b", cpu=10)
 IN_MAIN = {"nodeSelector": {"pool": "main"}}
@@ -41,7 +41,6 @@ def screen(case):
     return cli.run(*case.arguments, "--no-fixes").stdout
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("growth", "objects", "verdict"),
     [
@@ -160,7 +159,6 @@ def test_static_node_pool_has_no_limit_to_grow_to():
     assert Case("capacity", [static, *nodes]).report()["pools"][0]["autoscalerLimit"] is None
 
 
-@pytest.mark.all_orders
 @pytest.mark.parametrize("option", ["", "--autoscale"])
 def test_new_node_that_only_some_orders_need_is_reported(option):
     nodes = [

@@ -25,7 +25,7 @@ from tests.support.check_clusters import running, write
 from tests.support.findings import unknown_codes
 from tests.support.node_pools import TYPE
 
-pytestmark = [pytest.mark.all_orders, pytest.mark.usefixtures("in_tmp_path")]
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 ZONES = {f"n{index}": "abc"[index % 3] for index in range(12)}
 NODES = [m.pdb("nothing", maxUnavailable=1), *(labeled(m.node(*pair), {TYPE: "medium"}) for pair in ZONES.items())]
@@ -108,7 +108,6 @@ def test_screen_has_the_plan_of_json_without_searching_for_the_minimum(seed, tmp
     assert list(failures(cluster.session, [], removed)) == []
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("replicas", "codes"), [(20, (0, 0)), (22, (0, 1)), (24, (1, 1))])
 def test_screen_and_json_have_the_same_exit_code(replicas, codes):
     case = Case("plan --shrink --orders 1", [*NODES, *app("web", [*ZONES, *ZONES][:replicas], 1500)])
