@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from commands import unread_stdin
 
+from commands import unread_stdin
 from kschedctl.errors import UsageError
 from tests.support import cli
 from tests.support import manifests as m
