@@ -20,6 +20,15 @@ inputs:
     description: The namespace of objects that have none.
   scenarios:
     description: Scenario files or patterns, one per line. Without any, the release must fit without preemption.
+  survive:
+    description: The failures to survive, such as `nodes=1` or `zones=1`, one per line.
+  max-utilization:
+    description: Limits for the requests in each pool, such as `cpu=80%`, one per line.
+  only-new:
+    description: >-
+      If `true`, compare with the cluster as it is, and fail only for what the release makes worse. A base revision
+      takes precedence.
+    default: "false"
   max-age:
     description: The oldest snapshot to accept. Empty accepts any.
     default: 7d
@@ -86,6 +95,9 @@ runs:
         GATE_BASE_KUSTOMIZE: ${{ inputs.base-kustomize }}
         GATE_NAMESPACE: ${{ inputs.namespace }}
         GATE_SCENARIOS: ${{ inputs.scenarios }}
+        GATE_SURVIVE: ${{ inputs.survive }}
+        GATE_MAX_UTILIZATION: ${{ inputs.max-utilization }}
+        GATE_ONLY_NEW: ${{ inputs.only-new }}
         GATE_MAX_AGE: ${{ inputs.max-age }}
         GATE_ALLOW_CAVEATS: ${{ inputs.allow-caveats }}
         GATE_ARGS: ${{ inputs.args }}

@@ -34,6 +34,8 @@ _OPTIONS: Final = {
     "GATE_BASE_KUSTOMIZE": "--base-kustomize",
     "GATE_SNAPSHOT": "--cluster",
     "GATE_NAMESPACE": "--namespace",
+    "GATE_SURVIVE": "--survive",
+    "GATE_MAX_UTILIZATION": "--max-utilization",
     "GATE_MAX_AGE": "--max-age",
     "GATE_ALLOW_CAVEATS": "--allow-caveat",
 }
@@ -154,7 +156,7 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
     """Return the arguments of `kschedctl gate`. An input has one value per line.
 
     Raises:
-        ValueError: The inputs name no snapshot or have an unclosed quote.
+        ValueError: The inputs name no snapshot, or have an unclosed quote or an invalid boolean.
     """
 
     def values(name: str) -> list[str]:
@@ -162,12 +164,16 @@ def gate_arguments(environment: Mapping[str, str], extra_arguments: Sequence[str
 
     if not values("GATE_SNAPSHOT"):  # the gate would fall back to the runner's kubeconfig
         raise ValueError("the snapshot is not set")
+    only_new = environment.get("GATE_ONLY_NEW", "").strip().lower()
+    if only_new not in ("", "true", "false"):
+        raise ValueError("only-new (GATE_ONLY_NEW) must be true or false")
     options = dict(_OPTIONS)
     if values("GATE_RENDER") and not any(map(os.path.exists, values("GATE_BASE"))):
         del options["GATE_BASE"]  # `render` writes that directory only with --base
     return [
         "--strict-caveats",
         *(["--recursive"] if values("GATE_MANIFESTS") else []),
+        *(["--only-new"] if only_new == "true" else []),
         *(f"{option}={value}" for name, option in options.items() for value in values(name)),
         *shlex.split(environment.get("GATE_ARGS", "")),
         *extra_arguments,

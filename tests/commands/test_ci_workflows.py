@@ -228,6 +228,21 @@ def test_input_values_are_never_options_or_shell_code():
     ]
 
 
+def test_capacity_inputs_take_one_value_per_line():
+    inputs = {"GATE_SNAPSHOT": "a", "GATE_SURVIVE": "nodes=1\nzones=1\n", "GATE_MAX_UTILIZATION": "cpu=80%"}
+    assert ci.gate_arguments(inputs)[2:-1] == ["--survive=nodes=1", "--survive=zones=1", "--max-utilization=cpu=80%"]
+
+
+@pytest.mark.parametrize(("value", "is_set"), [("true", True), ("True\n", True), ("false", False), ("", False)])
+def test_only_new_is_a_boolean(value, is_set):
+    assert ("--only-new" in ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": value})) == is_set
+
+
+def test_mistyped_boolean_is_an_error():
+    with pytest.raises(ValueError, match="only-new"):
+        ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": "ture"})
+
+
 def test_action_passes_every_input_through_the_environment():
     steps = ACTION["runs"]["steps"]
     assert not any("${{" in step.get("run", "") for step in steps)
