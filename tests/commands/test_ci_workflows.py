@@ -228,6 +228,21 @@ def test_input_values_are_never_options_or_shell_code():
     ]
 
 
+def test_capacity_inputs_take_one_value_per_line():
+    inputs = {"GATE_SNAPSHOT": "a", "GATE_SURVIVE": "nodes=1\nzones=1\n", "GATE_MAX_UTILIZATION": "cpu=80%"}
+    assert ci.gate_arguments(inputs)[2:-1] == ["--survive=nodes=1", "--survive=zones=1", "--max-utilization=cpu=80%"]
+
+
+@pytest.mark.parametrize(("value", "is_set"), [("true", True), ("True\n", True), ("false", False), ("", False)])
+def test_only_new_is_a_boolean(value, is_set):
+    assert ("--only-new" in ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": value})) == is_set
+
+
+def test_mistyped_boolean_is_an_error():
+    with pytest.raises(ValueError, match="only-new"):
+        ci.gate_arguments({"GATE_SNAPSHOT": "a", "GATE_ONLY_NEW": "ture"})
+
+
 def test_action_passes_every_input_through_the_environment():
     steps = ACTION["runs"]["steps"]
     assert not any("${{" in step.get("run", "") for step in steps)
@@ -314,5 +329,9 @@ def test_workflows_and_action_steps_pass_actionlint(in_tmp_path):
 
 def test_gitlab_runs_jobs_without_rules_in_the_merge_request_pipeline():
     rules = GITLAB["workflow"]["rules"]
-    assert rules[0] == GITLAB["scheduling"]["rules"][0]
+    assert GITLAB["scheduling"]["rules"][0] in rules[:2]
     assert rules[-1] == {"when": "always"}
+
+
+def test_gitlab_keeps_the_pipeline_of_a_protected_branch():
+    assert GITLAB["workflow"]["rules"][0] == {"if": '$CI_COMMIT_REF_PROTECTED == "true"'}
