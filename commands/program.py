@@ -52,7 +52,7 @@ _COMMAND_SECTIONS: Final = {
 }
 _EPILOG: Final = """
 kschedctl explain deploy/web -n shop
-kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80%
+kschedctl gate release.yaml --survive nodes=1 --max-utilization cpu=80% --only-new
 
 Each command has --help. The manual starts at docs/getting-started.md in the source repository.
 """

@@ -88,7 +88,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
         (HEADROOM, [tight()], [tight(cpu=1100)], {"existing"}),
         (HEADROOM, [tight()], [tight(cpu=1201)], {"worse"}),
         (HEADROOM, [tight(2)], [tight()], {"new"}),
-        (SURVIVES, [tight()], [tight(image="app:2")], {"existing"}),
+        (SURVIVES, [tight()], [tight(image="app:2")], set()),
         (SURVIVES, [tight()], [tight(5)], {"worse"}),
         (SURVIVES, [tight()], [tight(cpu=1300)], {"worse"}),
         (SURVIVES, [tight(2)], [tight()], {"new"}),
@@ -109,7 +109,7 @@ def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, he
     done, result = gate(base, head, expect=expect)
 
     assert set(changes(result)) == expected
-    assert done.code == (expected != {"existing"})
+    assert done.code == bool(expected - {"existing"})
 
 
 @pytest.mark.parametrize(

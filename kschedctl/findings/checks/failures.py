@@ -15,6 +15,7 @@ from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
@@ -108,7 +109,9 @@ def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
             f"{listed(nodes_without_zone)} {agreeing(nodes_without_zone, 'has', 'have')} no {ZONE_KEYS[0]} label",
             evidence=["Such nodes keep running in every simulated zone failure."],
         )
-    if unreplaced_pods := sorted(pod.full_name for pod in disruptions.displaced if pod.pod_class.controller is None):
+    if unreplaced_pods := sorted(
+        pod.full_name for pod in _pods_to_note(disruptions) if pod.pod_class.controller is None
+    ):
         yield PODS_NOT_REPLACED.finding(f"no controller would replace {listed(unreplaced_pods)} after a node failure")
 
 
@@ -215,13 +218,25 @@ def _is_long_running(pod: Pod) -> bool:
     return pod.spec.restart_policy not in ("Never", "OnFailure")
 
 
+def _pods_to_note(disruptions: Disruptions) -> list[PodRecord]:
+    """Return the displaced pods. If only a change is judged, other workloads must not lead its report."""
+    if (reach := disruptions.reach) is None:
+        return disruptions.displaced
+    workload_of = disruptions.result.api_state.workload_of
+    return [
+        record
+        for record in disruptions.displaced
+        if record.pod.source and workload_of(record.pod.source) in reach.changed
+    ]
+
+
 def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
     """Map each long-running workload with several replicas to their nodes, highest priority first."""
     api_state = disruptions.result.api_state
     cluster = disruptions.result.session.cluster
     nodes_by_workload: dict[WorkloadKey, list[Node]] = {}
     for record in sorted(
-        disruptions.displaced, key=lambda displaced: (-(displaced.pod.spec.priority or 0), displaced.full_name)
+        _pods_to_note(disruptions), key=lambda displaced: (-(displaced.pod.spec.priority or 0), displaced.full_name)
     ):
         pod = record.pod.source
         node = cluster.nodes.objects[int(cluster.pods.node[record.id])]

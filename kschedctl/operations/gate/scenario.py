@@ -47,7 +47,7 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
-from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult
 from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
 from kschedctl.whatif.scenarios.scenario import Scenario, default_scenario
@@ -121,7 +121,12 @@ def run_scenario(
 
     report = scenario_report(scenario, verdict, diagnosis, has_base=revisions.base is not None, impact=impact)
     sources = repository_sources(scenario, verdict, impact, release, open_stdin, report.causes)
-    report = replace(report, repository_sources=list(sources), only_new=baseline.judges_change)
+    report = replace(
+        report,
+        repository_sources=list(sources),
+        only_new=baseline.judges_change,
+        excusable=_fails_for_others(baseline, evaluation),
+    )
     if fixes := diagnosis.fixes:
         from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
 
@@ -293,6 +298,20 @@ def _diagnose(baseline: Baseline, evaluation: _Evaluation) -> ScenarioDiagnosis:
             )
             blocked = [without_failed_advice(entry, advice) for entry in blocked]
     return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
+
+
+def _fails_for_others(baseline: Baseline, evaluation: _Evaluation) -> bool:
+    """Return whether a scenario that covers the whole cluster fails, and the change is to blame for none of that."""
+    verdict = evaluation.verdict
+    if verdict.passed or baseline.judges_change or evaluation.comparison is None:
+        return False
+    if not all(finding.excusable or finding.cause == OMITTED for finding in verdict.findings):
+        return False
+    if not verdict.blockers:
+        return True
+    # Without losses or drains, a blocker is about the release's own workloads.
+    has_trials = baseline.expectations != without_trials(baseline.expectations)
+    return has_trials and replace(baseline, only_new=True).excused(verdict.blockers) == verdict.blockers
 
 
 def _asks_for_too_much(evaluation: _Evaluation) -> bool:

@@ -272,6 +272,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     causes: Annotated[list[Blocked], doc("The workloads that fail it, each with its cause. Empty before 0.9.")] = []
     node_pools: Annotated[dict[str, str], doc("The pool of each simulated node that has one.")] = {}
     only_new: Annotated[bool, doc("Whether only what the change makes worse counts, as with a base.")] = False
+    excusable: Annotated[bool, doc("Whether it fails, but only for what `--only-new` ignores.")] = False
 
     @property
     def fixes_for_question(self) -> list[FixReport]:

@@ -35,7 +35,6 @@ from kschedctl.reports.simulate.subject import (
     with_notes,
     with_workload_fixes,
 )
-from kschedctl.whatif.scenarios.check_results import OMITTED
 
 _ONLY_NEW_STEP: Final = "Add --only-new, so that the gate fails only for what this change makes worse"
 
@@ -66,16 +65,10 @@ def with_gate_diagnostic(
     notes = (note for scenario in scenarios for note in _notes(scenario))
     deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
     document = with_diagnostic(document, subject, answer, context)
-    if report.failed and all(map(_fails_for_others, report.failed)) and document.diagnostic is not None:
+    if report.failed and all(scenario.excusable for scenario in report.failed) and document.diagnostic is not None:
         steps = [NextStep.untested(_ONLY_NEW_STEP), *document.diagnostic.steps]
         document = replace(document, diagnostic=replace(document.diagnostic, steps=steps))
     return with_notes(document, notes, deletions)
-
-
-def _fails_for_others(scenario: ScenarioResult) -> bool:
-    """Return whether the change is to blame for none of the findings."""
-    findings = [finding for finding in scenario.findings if finding.cause != OMITTED]
-    return bool(findings) and not scenario.blockers and all(finding.excusable for finding in findings)
 
 
 def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository: bool) -> ScreenSubject:
@@ -188,7 +181,7 @@ def _warnings(scenario: ScenarioResult) -> Iterator[str]:
         yield f"The cluster also loses {sentences.lost_margins_text([scenario])}."
     yield from margins
     findings = scenario.findings
-    if any(finding.excusable for finding in findings) and not _fails_for_others(scenario):
+    if any(finding.excusable for finding in findings) and not scenario.excusable:
         yield "This change does not cause all of these problems. To leave the others out, add --only-new."
     if findings and not scenario.blockers and all(finding.already_pending for finding in findings):
         # Without a scenario file, they are the release's own pods, and leaving them out would hide its failure.

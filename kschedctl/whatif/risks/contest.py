@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
-from itertools import compress
 from math import ceil, inf
 from typing import Final
 
@@ -140,7 +139,8 @@ class Contest:
         for pods in self._groups:
             if (full := self._full_by_pod.get(pods[0])) is not None and full.any():
                 is_short = (self._free()[full].clip(0) < self._requests(self._records[pods[0]])).any(axis=0)
-                lacking.update({pod: list(compress(names, is_short)) for pod in pods if not pod.placed})
+                resources = [names[index] for index in np.flatnonzero(is_short)]
+                lacking.update({pod: resources for pod in pods if not pod.placed})
         return lacking
 
     @property

@@ -77,7 +77,8 @@ class ChangeReach:
         return hosts.union(*(self.groups.nodes_of(key) for key in workloads))
 
     @cached_property
-    def _changed(self) -> set[WorkloadKey]:
+    def changed(self) -> set[WorkloadKey]:
+        """The workloads that the change adds, deletes, resizes or restarts."""
         return {change.workload for change in self.impact.workloads}
 
     @cached_property
@@ -86,7 +87,7 @@ class ChangeReach:
         # A pending pod of another workload may take the capacity that a smaller release frees.
         may_unblock = bool(self.impact.other_objects) or self._concerns_any_pod
         started = {pod.workload for pod in self.impact.after.tasks if may_unblock or not pod.was_pending}
-        candidates = (self._changed | started) - self.impact.demanding
+        candidates = (self.changed | started) - self.impact.demanding
         return self.impact.demanding.union(filter(self._has_more_demanding_pods, candidates))
 
     def _has_more_demanding_pods(self, key: WorkloadKey) -> bool:
@@ -128,7 +129,7 @@ class ChangeReach:
 
     def _needed_by_others(self) -> Iterator[WorkloadKey]:
         """Yield the workloads that lose pods which others may need: all of them, or some that an affinity selects."""
-        for key in self._changed:
+        for key in self.changed:
             old_pods = self._before.pods(key)
             new_pods = self._after.pods(key)
             if len(new_pods) >= len(old_pods):

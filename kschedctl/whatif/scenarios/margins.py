@@ -125,7 +125,7 @@ def _guarded_pods(api_state: ApiState) -> Iterator[tuple[str, Pod]]:
 def _lost_rollout(reach: ChangeReach) -> Iterator[LostMargin]:
     """Yield the first Deployment whose next rollout would finish only without the change. Its own come first."""
     impact = reach.impact
-    changed = {change.workload for change in impact.workloads}
+    changed = reach.changed
     namespaces = {key.namespace for key in (*changed, *impact.other_objects)}
     suspects = []
     for deployment in impact.after.api_state.all(Deployment):

@@ -3,8 +3,10 @@
 import pytest
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.whatif.scenarios.baseline import compare
+from kschedctl.whatif.scenarios.baseline import only_own_violations
+from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, ExpectationRule, Violation, limited
+from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.margins import lost_margins
@@ -95,6 +97,12 @@ STRICT = m.pdb("web", minAvailable=2)
 MARGINS = {
     "still fits": ([web(8)], [], {}, []),
     "no longer fits": ([web(9)], [], {}, ["zone", "node"]),
+    "shortage grows a little": ([web(3)], app("api", *["a1", "b1"] * 5), {}, []),
+    "shortage doubles": ([web(4)], app("api", *["a1", "b1"] * 4), {}, ["zone", "node"]),
+    "no node for a surge pod": ([web(14)], app("api", "a1", "b1"), {}, ["zone", "node", "rollout"]),
+    "one node for a surge pod": ([web(13)], app("api", "a1", "b1"), {}, ["zone", "node"]),
+    "no quota for a surge pod": ([web(3)], [m.quota({"pods": "3"})], {}, ["rollout"]),
+    "quota for a surge pod": ([web(3)], [m.quota({"pods": "4"})], {}, []),
     "zones are checked anyway": ([web(9)], [], {"survives_zones": 1}, ["node"]),
     "nodes are checked anyway": ([web(9)], [], {"survives_nodes": 1}, ["zone"]),
     "spare node in one zone": ([web(9)], [m.node("a2", "a")], {}, ["zone"]),
@@ -118,11 +126,13 @@ MARGINS = {
 @pytest.mark.parametrize("name", MARGINS)
 def test_lost_margins(name):
     release, cluster, expectations, kinds = MARGINS[name]
-    assert [margin.kind for margin in lost_margins(impact_of(release, cluster), Expectations(**expectations))] == kinds
+    assert [
+        margin.kind for margin in lost_margins(ChangeReach(impact_of(release, cluster)), Expectations(**expectations))
+    ] == kinds
 
 
 def result_with(*violations):
-    return ExpectationResult(ExpectationRule.SURVIVES, "", (), violations)
+    return ExpectationResult(ExpectationRule.SPREAD, "", (), violations)
 
 
 def violation(placement=False, **amounts):
@@ -144,9 +154,9 @@ def violation(placement=False, **amounts):
     ],
 )
 def test_only_a_base_revision_excuses_a_violation_that_is_no_worse(after, before, may_need_more, change):
-    results = result_with(after, Violation("more", cause=OMITTED)), result_with(*before)
-    with_cluster = compare(*results, is_base_revision=False, may_need_more=may_need_more)
-    with_base = compare(*results, is_base_revision=True, may_need_more=may_need_more)
+    comparison = Comparison(impact_of([web(3 if may_need_more else 2)]), None, lambda _: [result_with(*before)])
+    with_cluster = comparison.marked(result_with(after, Violation("more", cause=OMITTED)))
+    with_base = only_own_violations(with_cluster)
     assert [finding.change for finding in with_cluster.findings] == [change, None]
     assert (len(with_base.findings), len(with_base.excused)) == ((0, 1) if change == "existing" else (1, 0))
 
@@ -154,7 +164,7 @@ def test_only_a_base_revision_excuses_a_violation_that_is_no_worse(after, before
 @pytest.mark.parametrize(("fields", "count"), [({}, 30), ({"drained": ("a1",)}, 21), ({"failed": ("a1",)}, 21)])
 def test_only_drains_and_failures_are_limited(fields, count):
     result = result_with(violation(), *[Violation("text", **fields)] * 29)
-    assert len(compare(result, None, is_base_revision=True, may_need_more=True).findings) == count
+    assert len(only_own_violations(result).findings) == count
 
 
 def test_list_at_the_limit_is_complete():
@@ -222,7 +232,7 @@ VIOLATIONS = {
         [],
         LARGE,
         "web",
-        {"amounts": ONE_POD | {f"{WEB}: failures": 2}, "failed": ("a1",), "size": 1, **NO_CPU, **PLACED},
+        {"failed": ("a1",), "size": 1, **NO_CPU},
     ),
     "drain": (
         DRAINS,
