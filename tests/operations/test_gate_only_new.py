@@ -99,12 +99,8 @@ def test_whole_cluster_counts_without_a_comparison(replicas, is_own):
 
 
 def test_blocker_of_another_team_is_excusable(compared):
-    cluster = [
-        *NODES,
-        *WEB,
-        m.priority_class("other", 1),
-        *app("api", "a1", pod={"priorityClassName": "gone", "priority": 0}),
-    ]
+    limits = {"limits": [{"type": "Container", "min": {"cpu": "200m"}}]}
+    cluster = [*NODES, *WEB, m.manifest("v1", "LimitRange", "sizes", "shop", spec=limits), *app("api", "a1", cpu=100)]
 
     assert gate(f"--no-fixes {SURVIVE}", cluster, [web(3, **GENERAL)]).report["scenarios"][0]["excusable"]
     assert compared(SURVIVE, cluster, [web(3, **GENERAL)]).exit_code == 0
@@ -230,7 +226,7 @@ PREFERS_C1 = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDur
 
 def racing_pods(large_cpu):
     """If the large node fails and the small pods come first, they take one node each, and may leave no large gap."""
-    return [*NODES, m.node("c1", cpu=8000), *app("api", "c1", cpu=large_cpu), *app("web", "c1", "c1", cpu=1500)]
+    return [*NODES, m.node("c1", cpu=16000), *app("api", "c1", cpu=large_cpu), *app("web", "c1", "c1", cpu=1500)]
 
 
 @pytest.mark.parametrize(("large_cpu", "exit_code"), [(3000, 0), (2000, 2)])
