@@ -24,7 +24,7 @@ _KUBELET_MESSAGE: Final = (
     r"|[Bb]ack-off( \w+)?( restarting( failed container(=\S+ pod=\S+)?)?)?$"
     r"|(secret|configmap)s? \S+ (not found|is forbidden)|couldn't find key |failed to sync \w+ cache"
     r"|container has runAsNonRoot |container's runAsUser |cannot find volume |failed to (prepare|create) subPath "
-    r"|services have not yet been read"
+    r"|services have not yet been read|object \S+ not registered$"
 )
 """The kubelet's own words under the same reasons. They name only objects."""
 

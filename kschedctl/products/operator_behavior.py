@@ -168,20 +168,92 @@ _ECK: Final[Mapping[str, Any]] = {
     "merges_security_context": False,
     "secrets": _SECRETS,
 }
+_STRIMZI_TEMPLATES: Final = (
+    r"/template/(pod/(imagePullSecrets|terminationGracePeriodSeconds)|\w+/metadata/(labels|annotations))/"
+)
+_RESERVED_STRIMZI_CONFIG: Final = (
+    r"/config/(security\.|prometheus\.metrics\.reporter\.|sasl\.(?!server\.max)"
+    r"|ssl\.(?!cipher\.suites|protocol|enabled\.protocols|secure\.random|endpoint\.identification))"
+    r"|/kafka/config/(listeners|advertised\.|host\.name|port|inter\.broker\.listener|password\.|authorizer\."
+    r"|super\.user|node\.id|process\.roles|(metadata\.|cordoned\.)?log\.dir|client\.quota\.callback\.static\."
+    r"|(broker|controller|zookeeper)\.(?![^/]*\.ms/)|listener\.(?![^/]*\.max\.(connection|reauth))|ssl\.endpoint"
+    r"|cruise\.control\.metrics\.(topic/|reporter\.bootstrap))"
+    r"|/cruiseControl/config/((metric\.reporter\.sampler\.)?bootstrap\.servers|client\.id|zookeeper\.|network\."
+    r"|webserver\.(http\.(?!cors)|api\.|session\.path|accesslog\.)|two\.step\.|request\.reason|capacity\.config\.file"
+    r"|self\.healing\.|failed\.brokers\.zk|kafka\.broker\.failure\.detection|topic\.config\.provider)"
+    r"|^/spec/config/(listeners|plugin\.path|rest\.|bootstrap\.servers|group\.id|\w+\.storage\.topic"
+    r"|(consumer|producer)\.interceptor\.classes|kafka\.|http\.|bridge\.(id|tracing|metrics))"
+)
+"""The operator's FORBIDDEN_PREFIXES, without their exceptions."""
 _STRIMZI: Final[Mapping[str, Any]] = {
     "source": "strimzi/strimzi-kafka-operator 1.2.0: StorageDiff.java, PvcReconciler.java, AbstractOperator.java, "
-    "KafkaConnectCluster.java, KafkaBridgeAssemblyOperator.java, Labels.java, kafka-versions.yaml",
-    "editable": "/(rack|logging|livenessProbe|readinessProbe|maintenanceTimeWindows|kafkaExporter|deleteClaim)/",
-    "read_by_others": "^/spec/kafka/(version|image|resources|template/pod)/",
-    "settings": "^/spec/((kafka|zookeeper|cruiseControl)/)?config/"
-    r"|/template/(pod/(imagePullSecrets|terminationGracePeriodSeconds)|\w+/metadata/(labels|annotations))/",
-    "doubtful_settings": r"/config/[\w.]*(replication\.factor|min\.insync\.replicas|min\.isr|\.version)/",
+    "KafkaConnectCluster.java, KafkaBridgeAssemblyOperator.java, Labels.java, kafka-versions.yaml, "
+    "Kafka{Cluster,Connect,Bridge}Spec.java, CruiseControlSpec.java, PodTemplate.java; 0f21fb66: KafkaPool.java",
+    "editable": "/(rack|logging|livenessProbe|readinessProbe|maintenanceTimeWindows|deleteClaim)/"
+    r"|/kafkaExporter/(?!template/\w+/metadata/)",
+    "doubtful_settings": r"/config/[\w.]*(replication\.factor|min\.insync\.replicas|min\.isr|\.version)/"
+    r"|/config/.*\$\{[\w.-]+:"  # a config provider reads a Secret, ConfigMap, file or variable that may be missing
+    rf"|/metadata/(labels|annotations)/strimzi\.io/|{_RESERVED_STRIMZI_CONFIG}",
     "paused_by": "/strimzi.io/pause-reconciliation/true",
     "dropped_labels": r"app\.kubernetes\.io/(?!(part-of|name|instance|managed-by)$)|kustomize\.toolkit\.fluxcd\.io",
     "version_parts": 2,
     "max_minor_step": 1,
     "secrets": _SECRETS,
     "config_maps": _CONFIG_MAPS,
+}
+_MONITORING_SETTINGS: Final = (
+    "^/spec/(logLevel|imagePullPolicy|imagePullSecrets|terminationGracePeriodSeconds|enableFeatures)/"
+)
+_MONITORING_VALUES: Final = (
+    ValueRule("^/spec/(thanos/)?logLevel/", "(debug|info|warn|error)?", "debug, info, warn or error"),
+    ValueRule("^/spec/imagePullPolicy/", "(Always|Never|IfNotPresent)?", "Always, Never or IfNotPresent"),
+    ValueRule("^/spec/remote(Write|Read)/[^/]+/url/", "https?://.+", "an HTTP or HTTPS URL"),
+    ValueRule("^/spec/remoteWrite/[^/]+/messageVersion/", r"V[12]\.0", "V1.0 or V2.0"),
+    ValueRule(
+        r"^/spec/remoteWrite/[^/]+/writeRelabelConfigs/\d+/action/",
+        "[rR]eplace|[kK]eep|[dD]rop|hashmod|HashMod|label(map|drop|keep)|Label(Map|Drop|Keep)|([lL]ower|[uU]pper)case"
+        "|(keep|drop)equal|(Keep|Drop)Equal",
+        "a relabeling action, such as keep or drop",
+    ),
+    ValueRule(
+        "^/spec/(query/timeout|remote(Write|Read)/[^/]+/(remoteTimeout|metadataConfig/sendInterval"
+        "|queueConfig/(batchSendDeadline|(min|max)Backoff|sampleAgeLimit)))/",
+        r"0|(\d+y)?(\d+w)?(\d+d)?(\d+h)?(\d+m)?(\d+s)?(\d+ms)?",
+        "a duration, such as 1m30s",
+    ),
+)
+_MONITORING: Final[Mapping[str, Any]] = {
+    "source": "prometheus-operator/prometheus-operator v0.93.0: pkg/prometheus/{common,operator,promcfg,store}.go, "
+    "pkg/{prometheus/server,alertmanager}/{operator,statefulset}.go, "
+    "example/prometheus-operator-crd/monitoring.coreos.com_{prometheuses,alertmanagers}.yaml; "
+    "prometheus/alertmanager 06acb32d: featurecontrol/featurecontrol.go",
+    "editable": r"^/spec/(\w+Selector|retention|retentionSize|externalLabels|externalUrl|evaluationInterval|alerting"
+    "|scrapeInterval|logFormat|secrets|configMaps|serviceAccountName|enableAdminAPI|walCompression|version)/",
+    "paused_by": "^/spec/(paused/true|updateStrategy/type/ondelete)",
+    "scales_down": True,
+    "secrets": f"{_SECRETS}|^/spec/(secrets/[^/]+|(thanos/objectStorageConfig|additionalScrapeConfigs)/name)/$",
+    "mounted_secrets": "^/spec/secrets/",
+    "config_maps": "^/spec/(configMaps/[^/]+|volumes/[^/]+/configMap/name)/$",
+    "secured_containers": "prometheus|alertmanager|(init-)?config-reloader|thanos-sidecar",
+    "security_context": _UNPRIVILEGED,
+    "value_rules": _MONITORING_VALUES,
+}
+_KSERVE: Final[Mapping[str, Any]] = {
+    "source": "kserve/kserve v0.20.0: pkg/controller/v1beta1/inferenceservice/{controller.go,"
+    "reconcilers/deployment/,reconcilers/hpa/}, config/runtimes/; "
+    "017d86a9: pkg/controller/v1beta1/inferenceservice/utils/utils.go; "
+    "0217bdab: pkg/apis/serving/v1alpha1/servingruntime_types.go; "
+    "knative/serving 00d674f3: pkg/apis/serving/fieldmask.go",
+    "editable": "/(storageUri|runtimeVersion|env|envFrom|args|timeout|serviceAccountName|serving.kserve.io/stop)/"
+    "|^/spec/(predictor|transformer|explainer)/(min|max)Replicas/",
+    "paused_by": "^/metadata/annotations/serving.kserve.io/disable-auto-update/true",
+    "scales_down": True,
+    "keeps_replicas_if": "/serving.kserve.io/autoscalerClass/external",
+    "has_runtime": True,
+    "secrets": _SECRETS,
+    "config_maps": _CONFIG_MAPS,
+    "secured_containers": "storage-initializer|queue-proxy",
+    "security_context": _NON_ROOT,
 }
 
 OPERATOR_BEHAVIORS: Final = (
@@ -251,45 +323,54 @@ OPERATOR_BEHAVIORS: Final = (
     OperatorBehavior(kinds=r"\w+.k8s.elastic.co/\w+", scales_down=True, **_ECK),
     OperatorBehavior(
         kinds="kafka.strimzi.io/Kafka(NodePool)?",
+        # `resources` is left out, because only a v1beta2 Kafka has it.
+        read_by_others="^/spec/kafka/(version|image"
+        "|template/pod/(affinity|tolerations|topologySpreadConstraints|priorityClassName|schedulerName))/",
+        settings=f"^/spec/(kafka|zookeeper|cruiseControl)/config/|{_STRIMZI_TEMPLATES}",
         expands_claims=True,
         role_labels=("strimzi.io/broker-role", "strimzi.io/controller-role"),
         parent_label="strimzi.io/cluster",
         quorum_label="strimzi.io/controller-role",
         **_STRIMZI,
     ),
-    OperatorBehavior(kinds="kafka.strimzi.io/Kafka(Connect|MirrorMaker2|Bridge)", scales_down=True, **_STRIMZI),
     OperatorBehavior(
-        kinds="monitoring.coreos.com/(Prometheus|Alertmanager)",
-        source="prometheus-operator/prometheus-operator v0.93.0: pkg/prometheus/common.go, "
-        "pkg/{prometheus/server,alertmanager}/{operator,statefulset}.go",
-        editable=r"^/spec/(\w+Selector|retention|retentionSize|externalLabels|externalUrl|evaluationInterval|alerting"
-        "|scrapeInterval|logFormat|secrets|configMaps|serviceAccountName|enableAdminAPI|walCompression|version)/",
-        settings="^/spec/(logLevel|imagePullPolicy|imagePullSecrets|terminationGracePeriodSeconds|enableFeatures|query"
-        "|remote(Write|Read)|thanos/(logLevel|version))/",
-        doubtful_settings="^/spec/remote.*/key/|/remote(Write|Read)/[^/]+/.+/name/",  # a Secret that may be missing
-        paused_by="^/spec/(paused/true|updateStrategy/type/ondelete)",
+        kinds="kafka.strimzi.io/Kafka(Connect|Bridge)",
+        settings=f"^/spec/config/|{_STRIMZI_TEMPLATES}",
         scales_down=True,
-        secrets=f"{_SECRETS}|^/spec/(secrets/[^/]+|(thanos/objectStorageConfig|additionalScrapeConfigs)/name)/$",
-        mounted_secrets="^/spec/secrets/",
-        config_maps="^/spec/(configMaps/[^/]+|volumes/[^/]+/configMap/name)/$",
-        secured_containers="prometheus|alertmanager|(init-)?config-reloader|thanos-sidecar",
-        security_context=_UNPRIVILEGED,
+        **_STRIMZI,
     ),
     OperatorBehavior(
-        kinds="serving.kserve.io/(InferenceService|ServingRuntime)",
-        source="kserve/kserve v0.20.0: pkg/controller/v1beta1/inferenceservice/{controller.go,"
-        "reconcilers/deployment/,reconcilers/hpa/}, config/runtimes/",
-        editable="/(storageUri|runtimeVersion|env|envFrom|args|timeout|serviceAccountName|serving.kserve.io/stop)/"
-        "|^/spec/(predictor|transformer|explainer)/(min|max)Replicas/",
-        paused_by="^/metadata/annotations/serving.kserve.io/disable-auto-update/true",
-        scales_down=True,
-        keeps_replicas_if="/serving.kserve.io/autoscalerClass/external",
-        has_runtime=True,
+        kinds="kafka.strimzi.io/KafkaMirrorMaker2", settings=_STRIMZI_TEMPLATES, scales_down=True, **_STRIMZI
+    ),
+    OperatorBehavior(
+        kinds="monitoring.coreos.com/Prometheus",
+        settings=f"{_MONITORING_SETTINGS}|^/spec/(query|remote(Write|Read)|thanos/(logLevel|version))/",
+        # Credentials name a Secret, ConfigMap or file that may be missing, and some combinations are refused.
+        doubtful_settings="^/spec/remote(Write|Read)/.+/(basicAuth|oauth2|authorization|sigv4|azureAd|bearerTokenFile"
+        r"|proxy[A-Z]\w+|noProxy|tlsConfig/(?!insecureSkipVerify|serverName)\w+)/"
+        r"|/enableFeatures/.*st-storage|/query/maxConcurrency/(?![1-9]\d*$|$)|/thanos/version/(?!v?\d|$)"
+        "|/terminationGracePeriodSeconds/-",
+        **_MONITORING,
+    ),
+    OperatorBehavior(
+        kinds="monitoring.coreos.com/Alertmanager",
+        settings=_MONITORING_SETTINGS,
+        # It refuses a feature that its version lacks, and some combinations.
+        doubtful_settings=r"/enableFeatures/\d+/.|/terminationGracePeriodSeconds/-",
+        **_MONITORING,
+    ),
+    OperatorBehavior(
+        kinds="serving.kserve.io/InferenceService",
+        settings="^/spec/(predictor|transformer|explainer)/"
+        "(imagePullSecrets|terminationGracePeriodSeconds|.+/imagePullPolicy)/",
+        doubtful_settings="/terminationGracePeriodSeconds/.",  # Knative refuses it
+        **_KSERVE,
+    ),
+    OperatorBehavior(
+        kinds="serving.kserve.io/ServingRuntime",
         read_by_others="^/spec/(containers|nodeSelector|affinity|tolerations|schedulerName)/",
-        secrets=_SECRETS,
-        config_maps=_CONFIG_MAPS,
-        secured_containers="storage-initializer|queue-proxy",
-        security_context=_NON_ROOT,
+        settings="^/spec/imagePullSecrets/",
+        **_KSERVE,
     ),
     OperatorBehavior(
         kinds="argoproj.io/Rollout",

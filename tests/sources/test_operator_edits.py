@@ -120,7 +120,11 @@ RESOURCES = {
 
 
 def edited(name, path, value):
-    resource = deepcopy(RESOURCES[name][0])
+    return with_field(RESOURCES[name][0], path, value)
+
+
+def with_field(resource, path, value):
+    resource = deepcopy(resource)
     *parents, last = path.split(".")
     section = resource["spec"]
     for key in parents:
@@ -459,6 +463,10 @@ def test_paused_resource_gets_no_further_replica(is_paused, code):
     assert gate([*nodes("13Gi", 3), *RESOURCES["rabbit"][1]], [resource]).exit_code == code
 
 
+def remote(**fields):
+    return [{"url": "https://example.com"} | fields]
+
+
 def objection_code(name, resource):
     """Return the exit code of a strict gate, which only an objection to the edit may raise."""
     old, objects = RESOURCES[name]
@@ -480,6 +488,8 @@ def objection_code(name, resource):
         ("search", "nodeSets.0.version", "version", "8.3.0"),
         ("prometheus", "template.containers", "containers", [{"name": "prometheus", "args": ["-v"]}]),
         ("model", "maxReplicas", "predictor.maxReplicas", 2),
+        ("model", "tolerations", "predictor.tolerations", [{"operator": "Exists"}]),
+        ("model", "imagePullSecrets", "predictor.imagePullSecrets", [{"name": "registry"}]),
     ],
 )
 def test_familiar_field_is_simulated_only_where_it_is_read(name, misplaced, proper, value):
@@ -521,6 +531,27 @@ def test_misplaced_field_of_a_new_database_is_uncertain():
         ),
         ("search", "version", "8.3.0-SNAPSHOT", "8.3", 1),
         ("search", "nodeSets.0.config", {"logger.level": "debug"}, {"cluster": {"name": "other"}}, 2),
+        ("pool", "template.pod.metadata.labels", {"team": "a"}, {"strimzi.io/team": "a"}, 2),
+        ("pool", "template.podSet.metadata.annotations", {"team": "a"}, {"strimzi.io/team": "a"}, 2),
+        ("prometheus", "logLevel", "warn", "warning", 1),
+        ("prometheus", "imagePullPolicy", "Always", "always", 1),
+        ("prometheus", "query.timeout", "1m30s", "1.5m", 1),
+        ("prometheus", "query.maxConcurrency", 10, 0, 2),
+        ("prometheus", "terminationGracePeriodSeconds", 9, -1, 2),
+        ("prometheus", "enableFeatures", ["exemplar-storage"], ["st-storage"], 2),
+        ("prometheus", "remoteRead", remote(), remote(url="example.com"), 1),
+        ("prometheus", "remoteWrite", remote(messageVersion="V2.0"), remote(messageVersion="2"), 1),
+        ("prometheus", "remoteWrite", remote(name="a"), remote(basicAuth={"password": {"name": "a", "key": "b"}}), 2),
+        ("prometheus", "remoteWrite", remote(), remote(azureAd={"cloud": "AzurePublic"}), 2),
+        ("prometheus", "remoteWrite", remote(), remote(proxyUrl="proxy"), 2),
+        ("prometheus", "remoteWrite", remote(tlsConfig={"serverName": "a"}), remote(tlsConfig={"caFile": "/a"}), 2),
+        (
+            "prometheus",
+            "remoteWrite",
+            remote(writeRelabelConfigs=[{"action": "drop"}]),
+            remote(writeRelabelConfigs=[{"action": "delete"}]),
+            1,
+        ),
     ],
 )
 def test_setting_passes_unless_it_may_be_refused_or_need_resources(name, path, healthy, faulty, code):
@@ -539,3 +570,43 @@ def test_setting_does_not_pass_if_a_restart_would_get_stuck():
     old, pods = RESOURCES["pooler"]
     new = edited("pooler", "pgbouncer.parameters.max_client_conn", "500")
     assert gate([*nodes("5Gi"), *pods], [new], "--no-fixes", "--base", "base.json", base=[old]).exit_code == 2
+
+
+KAFKA = strimzi("Kafka", kafka={"version": "4.1.0"}, cruiseControl={}, kafkaExporter={})
+RUNTIME = custom("serving.kserve.io", "ServingRuntime", containers=[{"name": "kserve-container", "image": IMAGE}])
+TOLERATIONS = {"tolerations": [{"operator": "Exists"}]}
+PULL_SECRETS = {"imagePullSecrets": [{"name": "registry"}]}
+
+
+@pytest.mark.parametrize(
+    ("resource", "section", "healthy", "faulty"),
+    [
+        (KAFKA, "kafka.config.", {"a": "b"}, {"a": "${secrets:shop/db:b}"}),
+        (KAFKA, "kafka.", {"config": {"broker.session.timeout.ms": 9000}}, {"config": {"broker.id": 1}}),
+        (KAFKA, "kafka.", {"config": {"num.partitions": 9}}, {"config": {"default.replication.factor": 9}}),
+        (
+            KAFKA,
+            "cruiseControl.",
+            {"config": {"cpu.balance.threshold": 2}},
+            {"config": {"self.healing.enabled": True}},
+        ),
+        (KAFKA, "", {"kafka.config.a": "b"}, {"config.a": "b"}),
+        (KAFKA, "", {"cruiseControl.resources": size("1Gi")}, {"kafka.resources": size("1Gi")}),
+        (KAFKA, "kafka.template.pod.", TOLERATIONS, SIZED),
+        (KAFKA, "kafkaExporter.template.pod.metadata.", {"labels": {"a": "b"}}, {"labels": {"strimzi.io/a": "b"}}),
+        (strimzi("KafkaConnect"), "", {"config": {"ssl.protocol": "TLSv1.3"}}, {"config": {"rest.port": 1}}),
+        (strimzi("KafkaBridge"), "", {"config.a": "b"}, {"config": {"http.port": 1}}),
+        (strimzi("KafkaMirrorMaker2"), "", {"template.pod": PULL_SECRETS}, {"config.a": "b"}),
+        (custom("monitoring.coreos.com", "Alertmanager"), "", {"logLevel": "warn"}, {"enableFeatures": ["a"]}),
+        (edited("prometheus", "thanos.version", "v0.38.0"), "thanos.", {"version": "v0.39.0"}, {"version": "latest"}),
+        (model(), "predictor.", PULL_SECRETS, {"terminationGracePeriodSeconds": 9}),
+        (RUNTIME, "", TOLERATIONS, {"terminationGracePeriodSeconds": 9}),
+    ],
+)
+def test_setting_is_judged_by_the_kind_of_its_resource(resource, section, healthy, faulty):
+    cluster = [*nodes("13Gi", 3), *RESOURCES["pool"][1], *RESOURCES["model"][1], resource]
+    has_objection = []
+    for path, value in (*healthy.items(), *faulty.items()):
+        result = gate(cluster, [with_field(resource, section + path, value)], "--no-fixes")
+        has_objection.append("custom-edit" in {finding["code"] for finding in result.report["findings"]})
+    assert has_objection == [False, True]
