@@ -18,17 +18,19 @@ RULES = {
     "node selector": {"nodeSelector": {"pool": "other"}},
     "node affinity": {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": IN_ZONE_C}}},
 }
+WITHOUT_FIX = {"node selector", "node affinity"}
 
 
-@pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
-def test_no_fix_edits_a_rule_that_the_pod_does_not_state(rule, tmp_path):
+@pytest.mark.parametrize("name", RULES)
+def test_no_fix_edits_a_rule_that_the_pod_does_not_state(name, tmp_path):
     neighbor = m.pod("web", m.pod_spec(100, nodeName="a1") | RULES["host port"])
     neighbor["metadata"]["name"] = "neighbor"
     session = Cluster.load(write_list(tmp_path / "cluster.json", [m.node("a1"), neighbor])).session
     (written,) = parsed(m.pod("web", m.pod_spec(100)))
-    (admitted,) = parsed(m.pod("web", m.pod_spec(100) | rule))
+    (admitted,) = parsed(m.pod("web", m.pod_spec(100) | RULES[name]))
 
     with evaluate_pod(session, admitted) as decision:
         fixes = suggest_fixes(session, written, decision, limits=SearchLimits(allow_disruptive=True))
 
+    assert bool(fixes) == (name not in WITHOUT_FIX)
     assert {kind for fix in fixes for kind in fix.kinds} <= {"new-node", "label-node", "evict"}

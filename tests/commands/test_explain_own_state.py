@@ -154,7 +154,8 @@ def test_nodes_that_are_down_together_are_named_as_a_group(nodes, named):
 
 
 def test_down_node_is_named_although_no_workload_lacks_pods():
-    assert "b1" in ask("explain", [NODE, down("b1"), s.pod("one", on="b1", **DELETED)]).stdout
+    result = ask("explain", [NODE, down("b1"), s.pod("one", on="b1", **DELETED)])
+    assert "Node b1 is not ready" in result.stdout
 
 
 def test_node_names_its_stuck_pods():
