@@ -51,7 +51,7 @@ def pytest_configure(config):
 
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
-    config.addinivalue_line("markers", "sampled(name='seed'): without --full, run this parameter's first values")
+    config.addinivalue_line("markers", "sampled: without --full, run only the first values of the parameter `seed`")
     config.addinivalue_line("markers", "slow(*ids): without --full, run only the cases whose ids start like these")
     config.addinivalue_line("markers", "golden: compares with a stored file (set for every user of that fixture)")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
@@ -116,8 +116,8 @@ def _slow_cases(items):
 def _unsampled_cases(items):
     by_function = defaultdict(dict)
     for item in items:
-        if marker := item.get_closest_marker("sampled"):
-            by_function[item.function][item] = item.callspec.params[marker.args[0] if marker.args else "seed"]
+        if item.get_closest_marker("sampled"):
+            by_function[item.function][item] = item.callspec.params["seed"]
     for cases in by_function.values():
         seeds = sorted(set(cases.values()))
         yield from (case for case, seed in cases.items() if seed > seeds[(len(seeds) - 1) // SAMPLE_DIVISOR])
@@ -132,7 +132,7 @@ def sample_size(request):
 
 @pytest.fixture
 def sample(request):
-    """A function that returns evenly spaced items, or all of them with `--full`."""
+    """A function that returns evenly spaced cases of a generated corpus, or all of them with `--full`."""
     return lambda items: list(items)[:: 1 if request.config.getoption("--full") else SAMPLE_DIVISOR]
 
 

@@ -130,7 +130,6 @@ CASES = [
 ]
 
 
-@pytest.mark.slow("simulate -f pod.json --queue replay -o html", "sweep sweep.json -o html")
 @pytest.mark.parametrize("arguments", CASES, ids=" ".join)
 def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inputs, arguments):
     monkeypatch.setenv("COLUMNS", "160")
@@ -218,7 +217,6 @@ def test_only_designated_modules_write_to_stderr():
             assert not re.search(r"\berr=True", text), path.name
 
 
-@pytest.mark.slow
 def test_command_line_arguments_are_escaped_in_errors(tmp_path):
     result = subprocess.run(
         [sys.executable, "-m", "kschedctl", "explain", "\x1b[2J.yaml", "-c", "\u202e.yaml"],

@@ -104,7 +104,6 @@ def test_pod_spec_passes_exactly_its_expected_pod_security_level(level):
         assert next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hard", r.STORAGE_QUOTAS)
 @pytest.mark.parametrize(
     "workload",

@@ -36,7 +36,6 @@ def test_plan_reports_pod_with_unknown_scheduler_name(run, tmp_path, monkeypatch
     assert "asks for the scheduler other" in " ".join(result.out.split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("taint", "opened"),
     [

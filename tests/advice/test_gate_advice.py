@@ -64,14 +64,12 @@ def test_spread_blocked_by_a_failed_zone_suggests_a_constraint_change(ask, field
     assert step in printed(GATE)
 
 
-@pytest.mark.slow
 def test_gate_without_manifests_prints_a_notice(ask):
     ask(GATE, s=scenario({"schedulable": "all"}), c=nodes(), m=deployment(0))
     assert "No manifests or changes" in printed(GATE)
     assert "No manifests or changes" not in printed(f"{GATE} -f m.json")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "unused"),
     [("-f other.json", True), ("-f ./m.json", False), ("t.json -f other.json", False)],

@@ -147,7 +147,6 @@ def deleted_claims(report):
     return [obj["name"] for note in report["findings"] if note["code"] == "volume-deleted" for obj in note["objects"]]
 
 
-@pytest.mark.slow("scale", "release")
 @pytest.mark.parametrize("name", ["scale", "delete", "release", "hook", "drain"])
 def test_report_names_the_volume_that_the_users_change_deletes(name):
     healthy = own_change(name, False).run("--strict-caveats")

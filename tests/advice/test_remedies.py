@@ -108,7 +108,6 @@ def test_a_misspelled_selector_is_corrected_instead_of_adding_nodes(ask):
     assert (remedies(report)[0]["complete"], kinds(remedies(report)[0])) == (True, ["typo"])
 
 
-@pytest.mark.slow
 def test_nodes_are_added_so_that_a_release_preempts_nothing(ask):
     urgent = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}, "value": 9}
     release = [deployment(1, "api", cpu="1", pod={"priorityClassName": "high"})]
@@ -198,7 +197,6 @@ def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):
     assert sum(added["count"] for added in report["nodes"]) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("flags", "lost"), [("", ["zone", "node"]), ("--survive nodes=1", [])])
 def test_shrink_names_the_failures_that_are_no_longer_survived(ask, flags, lost):
     _, report = ask(f"plan --shrink -c c.json {flags}", c=[*pool("abcd"), *apps({"web": "1500m"}, "abcd")])

@@ -395,7 +395,6 @@ def with_gpu(item):
 ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.ZONE))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "spec", "step"),

@@ -128,7 +128,6 @@ def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     assert report.fixes[0].proof == "passes"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate -f r.json", "gate -f r.json", "explain r.json"])
 def test_no_fixes_keeps_the_verdict(ask, command):
     _, report = ask(f"{command} -c c.json", c=NODES, r=TYPO)
@@ -265,7 +264,6 @@ def test_list_has_one_fix_for_all_items(ask):
     assert [workload["name"] for workload in fix["helps"]] == ["api", "web"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [2030, 2033, 2052, 3041, 5019, 5053, 5076, 6077])
 def test_fix_is_complete_only_if_its_own_command_passes(in_tmp_path, seed):
     """These have displaced pods, a blocker, a rollout, and pods that fail alone but not together."""

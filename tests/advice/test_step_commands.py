@@ -96,7 +96,6 @@ def test_step_names_the_helm_release_of_any_patched_object():
     assert "Helm release tenants" in step["consequence"]
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["explain", "gate"])
 def test_new_node_comes_before_an_outage(command):

@@ -49,7 +49,6 @@ def test_recreate_is_tested_and_names_its_outage_first(command):
     assert "--allow-caveat" not in screen
 
 
-@pytest.mark.slow
 def test_recreate_is_not_advised_if_two_replicas_need_the_disk():
     _, screen = fixes_and_screen(rollout_with_one_disk("gate", replicas=2))
 
@@ -235,7 +234,6 @@ def test_last_resort_is_tested_and_conditional(command, workload, kind):
     assert fix["text"].startswith("If ")
 
 
-@pytest.mark.slow
 def test_last_resort_is_left_out_beside_a_safer_fix():
     fixes, _ = fixes_and_screen(Case("gate", [m.node("a1"), *app("web", "a1")], [web(cpu=6000)]))
 

@@ -91,7 +91,6 @@ def test_omitted_service_account_returns_from_its_alias(kind, live_account, fiel
     assert result.exit_code == exit_code
 
 
-@pytest.mark.slow("removed")
 @each_kind
 @pytest.mark.parametrize("option", ["--patch", "--strategic-patch"])
 @pytest.mark.parametrize(

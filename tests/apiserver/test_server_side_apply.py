@@ -58,7 +58,6 @@ def gate(cluster, release, base=None):
     return open_findings(cluster, "gate", "-f", write_list("head.json", release), *options)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("metadata", "repeated", "unknown"),
     [

@@ -59,7 +59,6 @@ def gate(live, source, *options):
 SWAPS = pytest.mark.parametrize(("old", "new"), [(NODE_NAME, VALUE), (VALUE, NODE_NAME), (NODE_NAME, CPU_LIMIT)])
 
 
-@pytest.mark.slow
 @SWAPS
 def test_client_side_apply_removes_only_the_source_that_it_last_applied(old, new):
     assert gate(last_applied(None, web(old)), new) == REJECTED

@@ -213,7 +213,6 @@ def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     assert "--autoscale" in text.partition("Next step")[2]
 
 
-@pytest.mark.slow
 def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     sweep = own("Sweep", axes=[{"loseNodes": "*"}])
     line = "sweep s.json --jobs 1 --results results.jsonl --resume"
@@ -222,7 +221,6 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     assert ask(line, s=sweep)[0] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],
@@ -305,7 +303,6 @@ def test_sweep_keeps_a_zone_failed_when_its_only_node_also_fails(ask, cluster):
     assert [trial["passed"] for trial in report["trials"]] == [False, True]
 
 
-@pytest.mark.slow
 def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, cluster):
     axes = [{"loseDomains": "kubernetes.io/hostname"}, {"loseDomains": m.ZONE}]
     sweep = own("Sweep", autoscale=True, manifests=["web.json"], axes=axes)
@@ -315,7 +312,6 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
     assert [trial["passed"] for trial in report["trials"]] == [False, True, False, True]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("spare", "state"), [(3, "have to wait"), (0, "get stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))

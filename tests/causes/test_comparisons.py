@@ -251,7 +251,6 @@ def first_fields(report):
     return list(fields.values())[:2]
 
 
-@pytest.mark.slow("explain")
 @pytest.mark.parametrize("case", CASES)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 def test_both_sides_are_named(report_for, command, case):

@@ -28,7 +28,6 @@ def half_drained(**rule):
     return [cordoned("a"), cordoned("b"), *database, m.pdb("db", **rule)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "is_deadlock"),
@@ -44,7 +43,6 @@ def test_pending_pod_that_the_drain_waits_for(command, cluster, is_deadlock):
     assert (result(command, cluster)["cause"]["code"] == "Deadlock") == is_deadlock
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [("a",), ("a", "b")])
 def test_drain_reports_the_same_deadlock(nodes):
     (pdb,) = run("drain", half_drained(maxUnavailable=1), flags=(*nodes, *JSON)).report["deadlocks"]

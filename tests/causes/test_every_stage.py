@@ -163,7 +163,6 @@ def test_capacity_counts_the_template_that_a_change_gives():
     assert (report["verdict"], report["sets"]) == ("no", 0)
 
 
-@pytest.mark.slow("capacity", "preempt")
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate", "capacity", "plan"])
 def test_queue_that_holds_a_job_is_its_cause(command):
     cluster = [m.node("a1"), kueue.flavor(), kueue.cluster_queue(cpu=1), kueue.local_queue()]

@@ -151,7 +151,6 @@ def test_what_a_node_reports_is_named_but_not_restored(now, path):
     assert path not in str([fix["changes"] for fix in report["fixes"]])
 
 
-@pytest.mark.slow
 def test_calling_a_rollout_off_is_no_pass():
     report = report_since("gate -f r.json", UNLABELED, UNLABELED)
     assert (changed(report), notes(report)) == ([], {"since-failed-too"})

@@ -48,7 +48,6 @@ def test_cost_is_charged_before_the_function_runs():
     function.assert_not_called()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("loop", ["map(x, {})", "map(x, true, {})", "filter(x, {})", " map // a, b\n ((x), {})"])
 def test_loop_that_builds_a_list_stops_at_its_limit(monkeypatch, loop):
     calls = []

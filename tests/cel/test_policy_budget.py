@@ -16,7 +16,6 @@ def chain(first, step, count):
     return {"v0": first} | {f"v{i + 1}": step.replace("@", f"variables.v{i}") for i in range(count)}
 
 
-@pytest.mark.slow("replace")
 @pytest.mark.parametrize(
     ("first", "step", "count"),
     [

@@ -42,7 +42,6 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-@pytest.mark.slow
 def test_json_output_matches_schema(run):
     report = json.loads(run("capacity", *BOTH, "--target", "9", "--shape", "like=w1", "-o", "json").out)
 

@@ -106,7 +106,6 @@ def test_failed_run_marks_the_last_results_as_stale(tmp_path, capsys):
     assert "connection refused" in capsys.readouterr().err
 
 
-@pytest.mark.slow
 def test_memory_stays_flat_over_100_runs(tmp_path):
     """Every run meets other names, as in a cluster whose pods come and go."""
     runs = iter(range(100))

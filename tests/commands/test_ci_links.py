@@ -78,7 +78,6 @@ def test_link_to_the_checkout_works(run, tmp_path, monkeypatch):
     assert run("gate", "-c", "../cluster.yaml", "-f", str(tmp_path / "workspace/apps")).code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("renders", [False, True])
 def test_comment_names_only_the_link(run, renders):
     Path("apps/x.yaml").symlink_to("../../outside/hidden/hidden.yaml")

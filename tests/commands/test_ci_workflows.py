@@ -236,7 +236,6 @@ def test_action_passes_every_input_through_the_environment():
     assert all(f'"{name}"' in Path(ci.__file__).read_text() for name in steps[-1]["env"])
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
 def test_last_step_runs_a_strict_gate_and_comments(api):
     Path("manifests").mkdir()
@@ -268,7 +267,6 @@ def test_missing_base_is_dropped_only_after_a_render(render, has_base):
     assert ("--base=absent" in arguments) == has_base
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
 @pytest.mark.parametrize("base_option", ["", "--base .base"])
 def test_scripts_render_and_gate_with_and_without_a_base(api, base_option):

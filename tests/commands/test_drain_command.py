@@ -65,7 +65,6 @@ def test_force_reports_bare_pods_as_permanently_deleted(run, tmp_path, bare, tol
     assert (result.code, result.out.strip()) == (0, told)
 
 
-@pytest.mark.slow
 def test_json_output_matches_schema(run):
     report = json.loads(run("drain", "a08", *ZONES, "-o", "json").out)
 

@@ -114,7 +114,6 @@ def test_the_exit_code_is_the_same_in_every_format(run, fixture, code, node, out
         assert result.out == f"{node}\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "fixture",
     ["explain-nowhere", "explain-somewhere", "explain-tie", "explain-gated", "explain-invalid", "dra"],
@@ -151,7 +150,6 @@ def test_json_for_several_pods_is_a_list(run):
     assert [item["pod"]["name"] for item in report["items"]] == ["web-5", "trainer"]
 
 
-@pytest.mark.slow
 def test_schema_rejects_report_without_outcome(run):
     report = json.loads(run(*explain_args("explain-tie", "-o", "json")).out)
     del report["outcome"]

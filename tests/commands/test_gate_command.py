@@ -75,7 +75,6 @@ def scenario(tmp_path, **parts) -> str:
     return str(path)
 
 
-@pytest.mark.slow
 def test_junit_output_has_one_test_case_per_expectation(render):
     text = render("gate", PASSING, FAILING, "-o", "junit").out
 
@@ -92,7 +91,6 @@ def test_junit_output_has_one_test_case_per_expectation(render):
     assert result.text.startswith("fixtures/release-shop/manifests/web.yaml:15: ")
 
 
-@pytest.mark.slow
 def test_scenario_that_cannot_run_is_a_junit_error(run, tmp_path):
     path = scenario(tmp_path, changes=[{"drain": "w99"}])
     done = run("gate", path, FAILING, *CLUSTER, "-o", "junit")
@@ -182,7 +180,6 @@ def test_output_file_flag_writes_several_formats_at_once(render, tmp_path):
     assert outputs["markdown"].read_text().startswith("### ❌")
 
 
-@pytest.mark.slow
 def test_json_output_matches_schema(render):
     report = json.loads(render("gate", PASSING, FAILING, "-o", "json").out)
 
@@ -190,7 +187,6 @@ def test_json_output_matches_schema(render):
     assert [s["passed"] for s in report["scenarios"]] == [True, False]
 
 
-@pytest.mark.slow
 def test_scenario_schema_is_valid_json_schema():
     jsonschema.Draft202012Validator.check_schema(scenario_schema())
 
@@ -278,7 +274,6 @@ def test_invalid_arguments_exit_2_with_message(run, arguments, message):
     assert message in result.err
 
 
-@pytest.mark.slow
 def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
     result = run("gate", scenario(tmp_path, cluster="nothing.yaml"), FAILING)
 
@@ -289,7 +284,6 @@ def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
     assert "nothing.yaml: no such file".replace(" ", "") in "".join(result.out.split())
 
 
-@pytest.mark.slow
 def test_survives_expectation_checks_loss_of_two_nodes(run, tmp_path):
     path = scenario(tmp_path, expectations={"survives": {"nodes": 2}})
     report = json.loads(run("gate", path, *CLUSTER, "-o", "json").out)

@@ -68,7 +68,6 @@ MISTYPED = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", MISTYPED)
 @pytest.mark.parametrize("others", ["release", "release --base release"])
 def test_mistyped_scenario_is_an_error(gate, name, others):

@@ -88,7 +88,6 @@ def schema(package, *path):
     return json.loads(files(package).joinpath(*path).read_text())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", RUNS)
 @pytest.mark.parametrize("output", ["json", "yaml"])
 def test_every_report_matches_its_schema(run, name, output):
@@ -106,7 +105,6 @@ def test_every_report_matches_its_schema(run, name, output):
         jsonschema.Draft202012Validator(actual).validate({**report, "kind": 1})
 
 
-@pytest.mark.slow
 def test_report_for_invalid_config_matches_schema(run):
     bad = b"kind: KubeSchedulerConfiguration\napiVersion: kubescheduler.config.k8s.io/v1\nparallelism: 0\n"
     result = run("config", "validate", "-", "-o", "json", stdin=bad)
@@ -114,7 +112,6 @@ def test_report_for_invalid_config_matches_schema(run):
     jsonschema.validate(json.loads(result.out), schema(*REPORTS, "configurationverdict.schema.json"))
 
 
-@pytest.mark.slow
 def test_config_view_output_matches_scheduler_config_schema(run):
     shown = json.loads(run("config", "view", "-o", "json").out)
     jsonschema.validate(shown, schema("kschedctl.scheduler.framework", "scheduler-configuration.schema.json"))

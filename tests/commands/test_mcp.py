@@ -185,7 +185,6 @@ def test_whole_number_may_have_a_decimal_point(assistant):
     assert ask(2.0)["verdict"] == ask(2)["verdict"] == "yes"
 
 
-@pytest.mark.slow
 def test_concurrent_calls_do_not_affect_each_other(assistant):
     changes = [[], [{"add-node": "like=a"}], [{"remove-node": "b"}], [{"cordon": "nope"}]]
     alone = [assistant.call("drain", nodes=["a"], changes=change) for change in changes]

@@ -89,7 +89,6 @@ spec: {{workloadRef: {{name: w, podGroup: g}}, containers: [{{name: c, image: x}
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "code"), [pytest.param(2, 0, id="enough"), pytest.param(3, 1, id="too few")])
 def test_simulate_enforces_gang_min_count_in_1_35(run, tmp_path, count, code):
     path = tmp_path / "gang.yaml"
@@ -110,7 +109,6 @@ expectations: {{maxPending: 0}}
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "code"), [("fits", 0), ("too-big", 1)])
 def test_gate_schedules_pod_group_all_or_nothing(run, tmp_path, name, code):
     path = tmp_path / "gate.yaml"

@@ -117,7 +117,6 @@ def test_two_outputs_share_only_a_device():
     assert (codes, Path("out").exists()) == ([2, 1], False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("form", "name"), [("snapshot", "out.json.gz"), ("list", "out.json.gz"), ("directory", "out")]
 )
@@ -127,7 +126,6 @@ def test_converted_cluster_can_be_updated_in_place(form, name):
     assert cli.run("simulate", "-c", name, "-o", "json").report["cluster"]["nodes"] == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "option", ["--save-fix=release/out.yaml", "--output-file=json=release/out.json", "--output-file=junit=release/out"]
 )

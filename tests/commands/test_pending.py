@@ -112,7 +112,6 @@ def test_random_tie_break_reports_equivalent_pods_separately(run):
     assert len({item["selectedNode"] for item in drawn}) > 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])

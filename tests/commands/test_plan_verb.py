@@ -50,7 +50,6 @@ def test_what_is_printed(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-@pytest.mark.slow
 def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
     """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
     report = json.loads(run("plan", *RELEASE, *ONE, "-o", "json").out)
@@ -108,7 +107,6 @@ def test_invalid_flag_combinations_exit_2(run, arguments, message):
     assert message in result.err
 
 
-@pytest.mark.slow
 def test_nodes_removed_by_shrink_can_be_drained(run):
     report = json.loads(run("plan", *RUNNING, *PRICES, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(Consolidation))

@@ -75,7 +75,6 @@ def test_output_matches_golden_file(run, golden, case):
     golden(STORED / f"preempt-{case}.txt", result.out)
 
 
-@pytest.mark.slow("cascade-markdown")
 @pytest.mark.parametrize(
     ("case", "output"),
     [("cascade", output) for output in ("wide", "markdown", "yaml", "name")] + [("18", "markdown")],
@@ -101,14 +100,12 @@ def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     assert max(len(line) for line in lines if not re.fullmatch(r" *\S+:\d+", line)) <= width
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_json_output_matches_schema(run, case):
     result = run(*preempt_args(case, "-o", "json"))
     jsonschema.validate(json.loads(result.out), shipped_schema(Preemption))
 
 
-@pytest.mark.slow
 def test_schema_rejects_unknown_outcome(run):
     report = json.loads(run(*preempt_args("16", "-o", "json")).out)
     with pytest.raises(jsonschema.ValidationError):

@@ -8,7 +8,6 @@ import pytest
 
 _FOLDER = "fixtures/cases"
 _GALLERY = Path(__file__).parents[1] / "gallery" / "commands"
-_IN_GALLERY = [path.stem.removeprefix("situation-") for path in _GALLERY.glob("situation-*.txt")]
 _EXPLAINED = {
     "02-anti-affinity-symmetric-existing": [
         "anti-affinity",
@@ -165,7 +164,6 @@ def _arguments(folder, question):
     ]
 
 
-@pytest.mark.slow(*_IN_GALLERY)
 @pytest.mark.parametrize(
     ("folder", "question", "facts"),
     [

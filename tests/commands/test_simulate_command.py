@@ -50,7 +50,6 @@ def test_kubelet_rejects_pods_with_node_name_that_do_not_fit(run, golden):
     golden(STORED / "simulate-named-node.txt", result.out)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), ("--detail",), ("--timeline",)])
 def test_json_output_matches_schema(run, more):
     result = run("simulate", *CLUSTER, *RELEASE, "--drain", "w6", "-o", "json", "--orders", "1", *more)

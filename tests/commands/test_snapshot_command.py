@@ -146,7 +146,6 @@ class TestInfo:
         assert (compared.code, compared.err) == (1, "")
         assert output == "html" or "9" * 100 not in compared.out, "a page holds the whole report as data"
 
-    @pytest.mark.slow
     def test_json_output_matches_schema(self, run):
         report = json.loads(run("snapshot", "info", str(SHOP), "-o", "json").out)
         jsonschema.validate(report, shipped_schema(SnapshotInfo))
@@ -222,7 +221,6 @@ class TestDiff:
         )
         assert f"✗ {long} and {changed} differ in 4 objects\n" in run("snapshot", "diff", str(long), changed).out
 
-    @pytest.mark.slow
     def test_json_output_matches_schema(self, run, changed):
         report = json.loads(run("snapshot", "diff", str(SHOP), changed, "-o", "json").out)
         jsonschema.validate(report, shipped_schema(SnapshotDiff))

@@ -81,7 +81,6 @@ def test_live_reads_keep_the_annotations_that_a_plugin_needs(run, server):
     assert not lacks_annotations("--kubeconfig", "config")
 
 
-@pytest.mark.slow
 def test_forbidden_resource_is_reported_with_rbac_hint(run, server):
     forbidden = status(403, "Forbidden", "poddisruptionbudgets.policy is forbidden")
     server.always("/apis/policy/v1/poddisruptionbudgets", forbidden)
@@ -119,7 +118,6 @@ def test_unauthorized_or_forbidden_take_leaves_no_file(run, context, message):
     assert files() == ["config"]
 
 
-@pytest.mark.slow
 def test_an_interrupt_leaves_no_file(server):
     requested = server.hang("/api/v1/pods")
     words = ["snapshot", "take", "--kubeconfig", "config", "-o", "s.json"]
@@ -278,7 +276,6 @@ class TestStderr:
         assert result.returncode in (0, 1)
         assert result.stderr == f"reading context admin ({server.url})\n"
 
-    @pytest.mark.slow
     def test_failing_credential_plugin_reports_exit_code_and_stderr(self, explain, server):
         plugin = {
             "apiVersion": "client.authentication.k8s.io/v1",

@@ -56,7 +56,7 @@ def plain(arguments):
     return shell('"$@"', *arguments)
 
 
-@pytest.mark.slow
+@pytest.mark.slow("explain", "gate", "snapshot convert")
 def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert plain.returncode in (0, 1)
     left = shell('{ "$@"; echo $? >&2; } | true', *arguments)
@@ -65,7 +65,7 @@ def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert (closed.returncode, closed.stdout) == (plain.returncode, plain.stdout)
 
 
-@pytest.mark.slow
+@pytest.mark.slow("gate", "snapshot")
 @pytest.mark.parametrize(
     ("where", "reason"), [(">&-", "Bad file descriptor"), (">/dev/full", "No space left on device")]
 )
@@ -77,7 +77,6 @@ def test_unwritable_stdout_exits_2(arguments, where, reason):
     assert result.stderr == f"error: cannot write the report: {reason}\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "line", ['"$@" 2>&-; echo $?', '"$@" 2>/dev/full; echo $?', '{ "$@" 2>&1; echo $? >&2; } | true']
 )
@@ -86,7 +85,6 @@ def test_usage_error_exits_2_when_stderr_is_unwritable(line):
     assert result.stdout + result.stderr == "2\n"
 
 
-@pytest.mark.slow
 def test_sigint_prints_one_line_and_exits_130():
     command = [*PROGRAM, "conformance", "--emit"]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:

@@ -66,7 +66,6 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-@pytest.mark.slow
 def test_json_output_matches_schema_and_results_of_simulate(run):
     report = json.loads(run("sweep", FILE, "-j", "1", "-o", "json", "--orders", "1").out)
     jsonschema.validate(report, shipped_schema(SweepReport))

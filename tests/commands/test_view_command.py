@@ -116,7 +116,6 @@ def _odd_time(report):
     report["snapshots"] = [{**report["snapshots"][0], "takenAt": "yesterday"}]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "damage", "told"),
     [

@@ -79,7 +79,6 @@ def test_other_commands_simulate_the_pod_with_a_note(command):
     assert (report["verdict"], weights(report)) == ("yes", ["note"])
 
 
-@pytest.mark.slow("gate")
 @pytest.mark.parametrize("command", ["gate", "explain", "simulate"])
 def test_priority_option_stays_hypothetical(command):
     report = cli.ask_json(f"{command} --priority {m.NAMESPACE}/deployment/web=7", CLUSTER, [web()]).report
@@ -120,7 +119,6 @@ def test_input_that_may_hide_the_default_class_gives_an_unknown():
     assert weights(cli.ask_json("gate", [m.node("a1"), pod], [web(priority=10)]).report) == ["unknown"]
 
 
-@pytest.mark.slow
 def test_field_that_a_change_adds_fails_against_its_base():
     assert cli.ask("gate --base base.json", CLUSTER, [web(priority=7)], base=[web()]).exit_code == 1
     assert cli.ask("gate --base base.json", CLUSTER, [web()], base=[web(priority=7)]).exit_code == 0

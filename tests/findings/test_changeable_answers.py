@@ -41,7 +41,6 @@ UNCOUNTED = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(("cluster", "release", "exit_code"), UNCOUNTED.values(), ids=UNCOUNTED)
 def test_uncounted_pods_cure_no_lack_of_resources(command, cluster, release, exit_code):

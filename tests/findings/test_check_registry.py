@@ -35,7 +35,6 @@ def note_codes(path):
                 raise AssertionError(f"{path}:{call.lineno}: pass code= as a literal or a module constant")
 
 
-@pytest.mark.slow
 def test_every_note_of_a_snapshot_header_has_a_check():
     codes = {code for path in SOURCES for code in note_codes(path)}
     assert codes

@@ -79,7 +79,6 @@ def test_drained_pod_gets_no_multi_attach_warning_for_its_own_pvc(cluster):
 BESIDE_WEB = {"labelSelector": m.selector("web"), "topologyKey": m.HOSTNAME}
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(
     ("replicas", "fields", "verdict"),

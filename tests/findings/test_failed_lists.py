@@ -102,7 +102,6 @@ def doubts(report):
     return " ".join(finding["message"] for finding in findings if finding["code"] == "kind-missing")
 
 
-@pytest.mark.slow("check", "plan")
 @pytest.mark.parametrize("name", HEALTHY)
 def test_failed_lists_of_other_kinds_leave_a_firm_yes(name):
     case, needed = HEALTHY[name]
@@ -111,7 +110,6 @@ def test_failed_lists_of_other_kinds_leave_a_firm_yes(name):
     assert (doubts(result.report), result.report["verdict"], result.exit_code) == ("", "yes", 0)
 
 
-@pytest.mark.slow("check", "scaled to zero", "service", "settings")
 @pytest.mark.parametrize("name", HEALTHY | REFERENCES)
 def test_failed_lists_of_needed_kinds_are_named(name):
     case, needed = (HEALTHY | REFERENCES)[name]

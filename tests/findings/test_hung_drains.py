@@ -39,14 +39,12 @@ def outcome(case):
     return report["verdict"], [finding["code"] for finding in report["findings"] if finding["weight"] != "note"]
 
 
-@pytest.mark.slow("Running-drain", "Failed-gate", "Running-change")
 @pytest.mark.parametrize("route", ROUTES)
 @pytest.mark.parametrize("phase", ["Running", "Failed"])
 def test_overdue_pod_blocks_the_drain(route, phase):
     assert outcome(ROUTES[route](cluster(20, phase))) == ("no", [CODE])
 
 
-@pytest.mark.slow("drain")
 @pytest.mark.parametrize("route", [route for route in ROUTES if route != "immediate"])
 def test_pod_that_is_slightly_late_does_not(route):
     assert outcome(ROUTES[route](cluster(1))) == ("yes", [])

@@ -186,7 +186,6 @@ def test_ci_formats_fail_at_the_manifest_of_a_blocker(run_given):
     assert [line.split(",")[0] for line in errors] == ["::error file=m.json"]
 
 
-@pytest.mark.slow
 def test_python_api_accepts_a_blocker_per_cluster(run_given):
     run_given("simulate", BLOCKERS["pod-security"][0])
     cluster = kschedctl.Cluster.load("c.json")

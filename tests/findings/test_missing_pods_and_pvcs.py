@@ -139,7 +139,6 @@ WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload
 OTHER_CLAIM = m.manifest("v1", "PersistentVolumeClaim", "other", m.NAMESPACE)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

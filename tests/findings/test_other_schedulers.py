@@ -7,7 +7,6 @@ import pytest
 _CASE = "fixtures/cases/11-victim-of-other-scheduler"
 
 
-@pytest.mark.slow("a candidate")
 @pytest.mark.parametrize(
     ("arguments", "told"),
     [

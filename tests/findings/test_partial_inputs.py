@@ -124,7 +124,6 @@ def test_keep_annotation_wildcard_drops_last_applied_configuration(run):
     assert ("kept-value" in result.out, "hunter2" in result.out) == (True, False)
 
 
-@pytest.mark.slow("karpenter")
 @pytest.mark.parametrize(
     ("key", "removed"),
     [

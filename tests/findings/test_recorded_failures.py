@@ -151,7 +151,6 @@ def launching(reason):
     return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
     [
@@ -185,7 +184,6 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
     assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),

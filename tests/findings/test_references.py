@@ -141,7 +141,6 @@ def test_new_namespace_gets_what_all_others_have(strict_outcome, name, expected)
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "late"), [("ServiceAccount", BLOCKED), ("ConfigMap", BLOCKED), ("Secret", UNKNOWN)])
 def test_order_of_the_release(strict_outcome, kind, late):
     job = m.workload("Job", "migrate", NEEDS[kind] | {"restartPolicy": "Never"}) | {"apiVersion": "batch/v1"}
@@ -175,7 +174,6 @@ def test_pruned_object(strict_outcome, run, kind, annotations, expected):
         assert outcome(done.code, done.out) == result
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
 def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):

@@ -81,21 +81,12 @@ def terminal(in_tmp_path, monkeypatch):
     monkeypatch.setenv("COLUMNS", str(COLUMNS))
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[pytest.mark.slow] * (name == "queue-endless-preemption")) for name in CASES]
-)
-def test_screen_is_the_stored_one_and_fits_a_terminal(name, golden, terminal):
-    screen = screen_of(CASES[name])
+@pytest.mark.parametrize("name", CASES)
+def test_screen_is_the_stored_one_and_shows_its_code_and_every_obstacle(name, class_by_reason, golden, terminal):
+    screen = screen_of(CASES[name], with_report=True)
 
     golden(SCREENS / f"{name}.txt", f"{screen.command}\n{screen.text}")
     assert_fits(screen.text)
-
-
-@pytest.mark.slow
-@pytest.mark.golden  # so that it checks the screens whenever they are rewritten
-@pytest.mark.parametrize("name", CASES)
-def test_screen_shows_its_code_and_every_obstacle_in_the_report(name, class_by_reason, terminal):
-    screen = screen_of(CASES[name], with_report=True)
 
     expected = {name, *(cause for cause, shown_by in causes.SHOWN_BY.items() if shown_by == name)}
     shown = shown_names(screen, class_by_reason)

@@ -162,13 +162,16 @@ def outside():
     "name",
     [
         *PLAIN_ROUTES,
-        *(pytest.param(name, marks=[NEEDS_HELM, NEEDS_KUSTOMIZE, pytest.mark.slow]) for name in BUILD_ROUTES),
+        *(pytest.param(name, marks=[NEEDS_HELM, NEEDS_KUSTOMIZE]) for name in BUILD_ROUTES),
     ],
 )
 def test_route_works_only_within_the_repository(name, outside):
     route = (PLAIN_ROUTES | BUILD_ROUTES)[name]
 
-    assert WORD in output_of(route(Path("../common")) | data_in("common"))
+    output = output_of(route(Path("../common")) | data_in("common"))
+    if "unknown shorthand flag: 'c'" in output:
+        pytest.skip("this Kustomize runs `helm version -c`, which Helm 4 rejects")
+    assert WORD in output
     shutil.rmtree("out")
     assert_refused(route(outside))
     assert_refused(route(Path("../../private")))

@@ -46,7 +46,6 @@ def test_identical_copies_count_once(layout):
     assert RenderedChange({}, copies(layout, deployment(), deployment())).gate()["verdict"] == "yes"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_copy_that_remains_of_a_conflict_is_evaluated(layout):
     large = deployment(cpu="9")

@@ -56,7 +56,6 @@ def test_time_limit_names_what_hung(read_pipe, monkeypatch, line, message):
     assert (read_pipe(), read_pipe()) == (b"\n", b"")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"])
 def test_signal_ends_all_children(read_pipe, name):
     with subprocess.Popen([sys.executable, "-m", "kschedctl", "render", "app.yaml", "--output", "../out"]) as process:

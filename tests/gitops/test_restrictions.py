@@ -176,7 +176,6 @@ def test_flux_instance_shows_the_version(version, expected):
     assert RenderedChange(base, base | OLD).outcome == expected
 
 
-@pytest.mark.slow
 @NEEDS_KUSTOMIZE
 @pytest.mark.parametrize(
     ("spec", "expected"), [({}, "reference-not-found"), ({"wait": True}, "rendered"), ({"prune": False}, "rendered")]
@@ -297,7 +296,6 @@ def test_global_project_may_permit_a_repository():
     assert RenderedChange(root(*settings), root(*settings, application()) | WEB).outcome == "uncertain"
 
 
-@pytest.mark.slow
 @NEEDS_KUSTOMIZE
 @pytest.mark.parametrize(
     "slip", [{}, {"name": "wbe"}, {"namespace": ""}, {"kind": "StatefulSet"}, {"apiVersion": "v1"}]

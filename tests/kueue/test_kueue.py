@@ -390,7 +390,6 @@ def submit(ask, objects):
     ]
 
 
-@pytest.mark.slow
 def test_endless_preemption_is_reported(ask):
     recorded = json.loads(gzip.decompress(Path(__file__).with_name("endless-preemption.json.gz").read_bytes()))
     assert "queue-endless-preemption" in caveats(submit(ask, recorded.get("scenario", recorded)["objects"]))

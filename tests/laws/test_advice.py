@@ -233,7 +233,6 @@ def test_new_claim_is_like_its_siblings(suffixes, owner):
     assert screen.blocked[0].cause.next_step_first == bool(owner)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", ["explain", "explain pod/orders-2 -n data", "simulate", "check -j1"])
 @pytest.mark.parametrize("problem", ["operator-pod-lost-its-claim"], indirect=True)
 def test_operator_replaces_its_own_claim(problem, route):

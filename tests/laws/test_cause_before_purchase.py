@@ -26,7 +26,6 @@ def cause_of(screen, name):
 
 
 @every_command
-@pytest.mark.slow("selector-explain", "shortage-simulate")
 @pytest.mark.parametrize("fields", [{}, {"nodeSelector": {m.ZONE: "b"}}], ids=["shortage", "selector"])
 def test_binding_mode_leads_for_a_new_volume(command, fields):
     screen = screen_of(command, [*FULL_ZONE_A, *pod_with_volume_in_zone_a("12:00:02", **fields)])
@@ -54,7 +53,6 @@ def test_no_one_is_told_to_recreate_a_volume_that_is_not_misplaced(objects):
 
 
 @every_command
-@pytest.mark.slow("agent-loses-its-place-explain")
 @pytest.mark.parametrize("problem", ["agent-loses-its-place", "agent-rollout-on-full-node"], indirect=True)
 def test_priority_of_a_daemon_set_precedes_any_node(problem, command):
     screen = show(f"{command} -c after.json")

@@ -30,7 +30,7 @@ def harmless_changes(trial):
     return changes
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 @pytest.mark.parametrize("subject", ["name", "file"])
 def test_counted_replicas_fit_and_one_more_does_not(trial, subject):
     changes = trial.changes(trial.rng.choice(["cordon", "add-node"]))
@@ -62,7 +62,7 @@ def test_replicas_are_counted_after_a_pending_pod_has_preempted(trial):
     assert_fails(ask("simulate", Change("scale", f"{WEB}=4")))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 def test_reported_growth_fits_and_its_limit_does_not(trial):
     growth = ask(f"capacity {trial.autoscale}").report["growth"]
     assume(growth and growth["percent"] and growth["limit"])
@@ -74,7 +74,7 @@ def test_reported_growth_fits_and_its_limit_does_not(trial):
     assert_fails(ask(f"gate {write_scenario({'growth': too_much})} {options}"))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 def test_reported_growth_displaces_only_placeholders(trial):
     spare = m.deployment("spare", 2, m.pod_spec(500, image="pause:3.10", priorityClassName="spare", priority=-1000))
     hosts = [name for name in ("n1", "n2", "n3", "n4") if trial.cluster.free_cpu[name] >= 500][:2]
@@ -88,7 +88,7 @@ def test_reported_growth_displaces_only_placeholders(trial):
     assert {entry["workload"]["name"] for entry in blocked} <= {"spare"}
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 def test_growth_after_node_loss_survives_a_node_loss(trial):
     assume("job" not in trial.cluster.features)  # it may fail with its node, however much capacity is left
     pools = ask(f"capacity {trial.autoscale}").report["pools"]
@@ -97,7 +97,7 @@ def test_growth_after_node_loss_survives_a_node_loss(trial):
     assert_passes(ask(f"{QUESTIONS['survives']} --grow {percent}% {trial.autoscale}"))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 def test_largest_pod_just_fits(trial):
     largest = trial.rng.choice(ask("capacity").report["pools"])["largestPod"]
     assume(largest)
@@ -110,7 +110,7 @@ def test_largest_pod_just_fits(trial):
     assert_fails(explain(largest["requests"]["cpu"] + 1))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 def test_planned_nodes_suffice_and_a_minimal_plan_needs_them_all(trial):
     write("types.json", catalogue("n1", zones=sorted(set(trial.cluster.zone_of.values()))))
     demand = (
@@ -125,7 +125,7 @@ def test_planned_nodes_suffice_and_a_minimal_plan_needs_them_all(trial):
         assert_fails(ask(f"simulate {demand} {as_file(nodes[1:]) if nodes[1:] else ''}"))
 
 
-@law(seeds=5)
+@law(seeds=5, quick=1)
 def test_nodes_of_a_shrink_plan_can_be_drained(trial):
     changes = trial.some_changes()
     plan = ask(QUESTIONS["shrink"], *changes)
@@ -133,7 +133,7 @@ def test_nodes_of_a_shrink_plan_can_be_drained(trial):
     assert_passes(ask(f"drain {' '.join(node['name'] for node in plan.report['nodes'])}", *changes))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 def test_release_that_passes_the_gate_passes_with_a_base_and_in_explain(trial, rollout):
     base = write_objects("base.json", [as_manifest(trial.cluster.web)])
@@ -144,21 +144,21 @@ def test_release_that_passes_the_gate_passes_with_a_base_and_in_explain(trial, r
     assert_passes(ask(f"explain {options}"))
 
 
-@law(seeds=5)
+@law(seeds=5, quick=1)
 def test_drain_agrees_with_drainable(trial):
     changes = harmless_changes(trial)
     gate = ask(f"gate {write_scenario({'drainable': 'n1'})} --ignore-pending", *changes)
     assert_same_verdict(ask("drain n1", *changes), gate)
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 @pytest.mark.parametrize("omitted_kind", [None, "PodDisruptionBudget"])
 def test_drain_agrees_with_the_drain_option(trial, omitted_kind):
     write_export("cluster.json", trial.cluster.objects, without_kind=omitted_kind)
     assert_same_verdict(ask("drain n1"), ask(f"{SIMULATE} --drain n1"))
 
 
-@law(seeds=3)
+@law(seeds=3, quick=1)
 @pytest.mark.parametrize("event", OUTAGES)
 def test_check_finds_the_outages_that_fail_a_gate(trial, event):
     changes = harmless_changes(trial)

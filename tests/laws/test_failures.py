@@ -67,7 +67,7 @@ def test_no_names_a_blocked_workload(trial, name):
     assert answer.report["blocked"]
 
 
-@law(seeds=4)
+@law(seeds=4, quick=1)
 def test_verified_fix_passes_after_the_same_changes(trial):
     question = trial.question(accepting="--save-fix")
     changes = trial.some_changes(2)

@@ -56,6 +56,8 @@ def mcp_call(tool, workload):
     }[tool]
 
 
+# By default, one tool gets every kind of change, and every tool gets one kind.
+@pytest.mark.slow("simulate-", *(f"{tool}-cordon" for tool in MCP_TOOLS))
 @law(quick=1)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("tool", MCP_TOOLS)

@@ -18,7 +18,7 @@ from tests.support.screen_laws import hidden_obstacles
 MARKS = {"yes": "✓!", "no": "✗", "unknown": "!"}
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_exit_code_schema_headline_and_view_agree(trial, name):
     command = command_line(f"{QUESTIONS[name]} {trial.autoscale}", *trial.some_changes(2))
@@ -39,7 +39,7 @@ def test_exit_code_schema_headline_and_view_agree(trial, name):
         assert printed.stdout[0] in MARKS[answer.verdict] + ("!" if name.startswith("explain") else "")
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("verdict", ["yes", "no"])
 @pytest.mark.parametrize("name", ["gate", "survives", "drainable"])
 def test_junit_fails_with_the_gate(trial, name, verdict):
@@ -72,7 +72,7 @@ def test_check_passes_with_its_own_report_as_the_baseline(trial):
     assert ask(f"{QUESTIONS['check']} --baseline {write('report.json', answer.stdout)}", *changes).exit_code == 0
 
 
-@law()
+@law(quick=1)
 @pytest.mark.parametrize("name", QUESTIONS)
 def test_screen_names_or_counts_every_obstacle(trial, name):
     answer = run(f"{command_line(f'{QUESTIONS[name]} {trial.autoscale}', *trial.some_changes(2))} -o json")

@@ -18,7 +18,6 @@ def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployment
     assert all("as=Table" in seen.headers["accept"] for seen in server.seen if seen.path.endswith("/configmaps"))
 
 
-@pytest.mark.slow
 def test_forbidden_status_config_map_records_minimal_rbac_rule(admin, server):
     server.always(STATUS.format("kube-system"), Reply(403, {}))
     (missing,) = (entry for entry in take(admin).header.missing if entry.weakens)

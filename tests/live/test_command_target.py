@@ -29,7 +29,6 @@ def options_of_commands(text):
     return set(re.findall(r"kubectl ((?:--\S+ \S+ )*)(?:create|get|patch) ", text))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize("output", ["wide", "json"])
 def test_command_has_context_and_kubeconfig(question, kubeconfig, command, output):
@@ -37,7 +36,6 @@ def test_command_has_context_and_kubeconfig(question, kubeconfig, command, outpu
     assert options_of_commands(result.stdout) == {f"--context admin --kubeconfig {kubeconfig} "}
 
 
-@pytest.mark.slow
 def test_formats_for_ci_have_only_the_context(question, kubeconfig):
     Path("report.json").write_text(cli.run("gate", *question, "-o", "json").stdout)
     for output in ("markdown", "github", "sarif", "junit", "html"):
@@ -64,7 +62,6 @@ def test_quoted_text_is_neither_a_command_nor_an_option():
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "gate"])
 @pytest.mark.parametrize("has_second_file", [False, True])
 def test_only_terminal_and_json_name_the_files_of_the_variable(question, monkeypatch, command, has_second_file):

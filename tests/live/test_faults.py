@@ -59,7 +59,6 @@ def outcome(retry_clock):
     return take
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_single_api_server_fault_gives_snapshot_or_clean_error(admin, server, outcome, place, fault):

@@ -2,14 +2,11 @@
 
 import json
 
-import pytest
-
 from tests.support.builders import node, pod
 from tests.support.live.server import TOKENS, items, status
 from tests.support.mcp_client import connected
 
 
-@pytest.mark.slow
 def test_each_call_reads_the_context_of_the_start(server, configure, kubeconfig, tmp_path):
     server.always("/api/v1/nodes", items("Node", node("n1", cpu="1")))
     server.always("/api/v1/pods", items("Pod", pod("web", namespace="shop", cpu="2")))

@@ -16,7 +16,6 @@ def names(snapshot):
     return {obj.namespace: obj.names for obj in snapshot.objects if isinstance(obj, ObjectNames)}
 
 
-@pytest.mark.slow
 def test_names_are_listed_without_objects(admin, server):
     server.always(PATH.format("serviceaccounts"), table("default"))
     server.always(PATH.format("configmaps"), table("web"))

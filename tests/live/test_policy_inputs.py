@@ -8,7 +8,6 @@ from tests.support.reference_cluster import policy
 GROUP = "admissionregistration.k8s.io/v1"
 
 
-@pytest.mark.slow
 def test_nothing_is_kept_without_policies(admin):
     snapshot = take(admin)
     assert (snapshot.full_objects, snapshot.header.policy_outcomes) == (None, None)

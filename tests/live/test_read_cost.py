@@ -130,7 +130,6 @@ def test_deadline_during_the_names_is_reported(run_live, server, retry_clock):
     assert weights(done, "config-missing") == ["unknown"]
 
 
-@pytest.mark.slow
 def test_namespaces_beyond_the_limit_are_recorded(admin, monkeypatch):
     monkeypatch.setattr(names, "MAX_NAMESPACES", 1)
     truncated = {gap.resource for gap in take(admin).header.missing if gap.reason == "TooMany"}

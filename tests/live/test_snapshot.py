@@ -44,7 +44,6 @@ def first_pods_page(server: ApiServer, token: str = OLD_TOKEN) -> Reply:
 
 
 class TestGoodServer:
-    @pytest.mark.slow
     def test_snapshot_contains_every_object(self, admin):
         assert kinds(take(admin)) == recorded()
 
@@ -143,7 +142,6 @@ class TestGoodServer:
 
 
 class TestExpiredPages:
-    @pytest.mark.slow
     def test_list_restarts_after_first_410_gone(self, admin, server):
         server.plan(PODS, first_pods_page(server))
         snapshot = take(admin)
@@ -151,7 +149,6 @@ class TestExpiredPages:
         assert [note.code for note in snapshot.header.notes] == ["list-restarted"]
         assert [query.get("continue", "") for query in server.paths(PODS)][:3] == ["", OLD_TOKEN, ""]
 
-    @pytest.mark.slow
     def test_list_continues_with_offered_token_after_second_410(self, admin, server):
         first = first_pods_page(server)
         expired = server.recording.find("admin", f"{PODS}?continue={OLD_TOKEN}")
@@ -161,7 +158,6 @@ class TestExpiredPages:
         assert [note.code for note in snapshot.header.notes] == ["list-restarted", "list-inconsistent"]
         assert "items after the first 100 are newer" in snapshot.header.notes[1].text
 
-    @pytest.mark.slow
     def test_repeated_410_without_token_fails_with_chunk_size_hint(self, admin, server):
         first = first_pods_page(server)
         expired = status(410, "Expired", "The provided continue parameter is too old")
@@ -170,14 +166,12 @@ class TestExpiredPages:
             take(admin)
         assert "--chunk-size" in caught.value.hint
 
-    @pytest.mark.slow
     def test_list_restarts_after_invalid_continue_token(self, admin, server):
         server.plan(PODS, first_pods_page(server, "garbage"))
         snapshot = take(admin)
         assert kinds(snapshot) == recorded()
         assert [note.code for note in snapshot.header.notes] == ["list-restarted"]
 
-    @pytest.mark.slow
     def test_repeatedly_invalid_continue_token_is_an_error(self, admin, server):
         page = first_pods_page(server, "garbage")
         broken = server.recording.find("admin", f"{PODS}?continue=garbage")
@@ -215,7 +209,6 @@ class TestRbac:
         assert "log in again" in caught.value.hint
         assert len(server.seen) == 1
 
-    @pytest.mark.slow
     def test_impersonation_headers_are_sent(self, kubeconfig, server):
         connection = connect(str(kubeconfig), as_user="jane", as_groups=("dev", "ops"))
         take(connection)
@@ -262,7 +255,6 @@ class TestServerFaults:
         assert kinds(take(admin)) == recorded()
         assert len(server.paths(PODS)) == 4
 
-    @pytest.mark.slow
     def test_connection_dropped_mid_page_is_retried(self, admin, server):
         whole = server.recording.find("admin", PODS)
         server.plan(PODS, Reply(200, whole.body, cut=True))
@@ -287,7 +279,6 @@ class TestServerFaults:
         assert "--timeout" in caught.value.hint
         assert retry_clock.pauses == [0.5, 1]
 
-    @pytest.mark.slow
     def test_unavailable_api_group_is_skipped_and_recorded(self, admin, server, retry_clock):
         for kind in KINDS:
             if kind.group == "resource.k8s.io":
@@ -391,7 +382,6 @@ class TestNodesThatJoin:
     def node(self, name: str) -> dict[str, Any]:
         return {"metadata": {"name": name, "uid": name}}
 
-    @pytest.mark.slow
     def test_nodes_are_relisted_if_a_pod_is_on_an_unknown_node(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "n1"), self.pod("b", "n2")))
         server.always(NODES, items("Node", self.node("n1"), self.node("n2")))
@@ -400,7 +390,6 @@ class TestNodesThatJoin:
         assert [obj.name for obj in snapshot.objects if isinstance(obj, Node)] == ["n1", "n2"]
         assert [(note.code, "n2" in note.text) for note in snapshot.header.notes] == [("nodes-listed-again", True)]
 
-    @pytest.mark.slow
     def test_pods_on_deleted_nodes_are_noted(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "n1"), self.pod("b", "n2")))
         server.always(NODES, items("Node", self.node("n1")))

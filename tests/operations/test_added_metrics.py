@@ -61,7 +61,6 @@ def test_added_metric_is_unknown_only_if_the_maximum_does_not_fit(added, maximum
     assert outcome([live], [hpa([CPU_TARGET, added], maximum)]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("target", "verdict"), [("200m", "no"), ("700m", "yes")])
 def test_added_metric_uses_the_recorded_load(target, verdict):
     edited = hpa([CPU_TARGET, resource("cpu", averageValue=target)])

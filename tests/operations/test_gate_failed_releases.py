@@ -102,7 +102,6 @@ def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes
     assert verdict(chart(old, hook), chart(app("new", 2, new_cpu)), installed(old)) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"helm-history-unknown"})), ("blog", (1, set()))])
 def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, expected):
     base = chart(app("web"), job("migrate", m.pod_spec(9000), **PRE_HOOK))
@@ -169,7 +168,6 @@ def test_reference_that_a_failed_revision_dropped_may_go(verdict, kind, hook_cpu
     assert verdict(base, head + chart(*needed) * is_restored, installed(web), existing) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_helm_adopts_only_its_own_configuration(verdict, kind):
     revisions = chart(app("web")), chart(app("web"), named(kind)), installed(app("web"))

@@ -148,7 +148,6 @@ def test_findings_from_stdin_are_annotated_on_the_scenario_file(run, scenario, o
     )
 
 
-@pytest.mark.slow
 def test_all_scenarios_share_manifests_from_stdin(run, scenario):
     path = Path(scenario({"schedulable": "all"}, manifests=["-"]))
     path.write_text(f"{path.read_text()}---\n{path.read_text()}")

@@ -30,7 +30,6 @@ MISSPELLED = app("web", nodeSelectr={"a": "b"})
 URGENT = [m.priority_class("urgent", 1000), app("api", 1, 2000, priorityClassName="urgent")]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("running", "head", "flags", "failed"),
     [
@@ -126,7 +125,6 @@ def test_pending_pod_is_compared_by_size_and_reason(gate, head, change):
     assert changes(gate([STUCK], [head], running=[])[1]) == [change]
 
 
-@pytest.mark.slow
 def test_new_blocker_is_found_behind_many_existing_ones(gate):
     base = [obj for i in range(22) for obj in (app(f"a{i}", 1, 10), m.pdb(f"a{i}", minAvailable=1))]
     head = [*base, app("z", 1, 10, nodeSelector={m.HOSTNAME: "b1"}), m.pdb("z", minAvailable=1)]
@@ -135,7 +133,6 @@ def test_new_blocker_is_found_behind_many_existing_ones(gate):
     assert (done.code, changes(result).count("new"), changes(result).count("existing")) == (1, 1, 22)
 
 
-@pytest.mark.slow
 def test_without_a_base_an_existing_failure_counts_and_is_labeled(gate):
     done, result = gate(BLOCKED, [app("api")], expect=DRAINABLE, with_base=False)
 
@@ -158,7 +155,6 @@ def test_invalid_template_fails_unless_the_base_has_it(gate):
     assert gate([invalid], [invalid, app("web")], running=[])[0].code == 0
 
 
-@pytest.mark.slow
 def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     deploy([])
     Path("empty").mkdir()
@@ -179,7 +175,6 @@ def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     assert run(*arguments, "broken.yaml", "--allow-caveat", "base-unreadable").code == 0
 
 
-@pytest.mark.slow
 def test_change_may_delete_the_last_manifest(run, in_tmp_path):
     deploy([app("web")])
     Path("empty").mkdir()
@@ -234,7 +229,6 @@ def test_impact_lists_only_what_changes(gate):
     jsonschema.validate(json.loads(Path("report.json").read_text()), shipped_schema(Gate))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("base", "head", "expected"),
     [

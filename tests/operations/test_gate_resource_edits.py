@@ -116,7 +116,6 @@ def stateful_set(strategy):
     return workload
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "owner", "code"),
     [

@@ -127,7 +127,6 @@ def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     assert done.code == 0, done.out
 
 
-@pytest.mark.slow
 def test_later_pods_that_fail_alike_in_the_base_are_excused(check):
     target = {"kind": "Deployment", "name": "burst"}
     scaler = resource("keda.sh/v1alpha1", "ScaledObject", "burst", scaleTargetRef=target, maxReplicaCount=2)

@@ -1,7 +1,5 @@
 """Pods preempt before an autoscaler adds nodes, so growth with an autoscaler must also fit that way."""
 
-import pytest
-
 from tests.support import cli
 from tests.support.fixture_files import ROOT
 
@@ -9,7 +7,6 @@ CLUSTER = ROOT / "tests" / "fixtures" / "growth-to-pool-limit" / "cluster.yaml"
 OPTIONS = ("-c", str(CLUSTER), "--autoscale", "--no-fixes", "-o", "json")
 
 
-@pytest.mark.slow
 def test_reported_growth_fits_with_and_without_preemption():
     percent = cli.run("capacity", *OPTIONS).report["growth"]["percent"]
 

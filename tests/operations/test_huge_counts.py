@@ -114,7 +114,6 @@ def test_replicas_of_another_scheduler_are_counted_separately(run):
     assert "d/w would have 1,000,000,000 pods left to another scheduler" in " ".join(output.split())
 
 
-@pytest.mark.slow
 def test_gate_counts_all_pending_replicas(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     scenario = {
@@ -195,7 +194,6 @@ def test_single_pod_commands_finish_on_billion_replica_workload(run, verb, workl
     assert run_bounded(run, verb, "w.json", "-c", "cluster.json").code in (0, 1, 2)
 
 
-@pytest.mark.slow
 def test_pod_limit_applies_to_the_sum_of_workloads(run):
     Path("cluster.json").write_text(json.dumps(node("n1", pods="1000000")))
     several = [

@@ -116,9 +116,7 @@ RELEASES = {
 }
 
 
-@pytest.mark.parametrize(
-    "command", ["gate", *(pytest.param(name, marks=pytest.mark.slow) for name in ("explain", "simulate"))]
-)
+@pytest.mark.parametrize("command", ["gate", "explain", "simulate"])
 @pytest.mark.parametrize(("manifest", "verdict"), RELEASES.values(), ids=RELEASES)
 def test_only_what_needs_no_node_decides(command, manifest, verdict):
     result = cli.ask_json(
@@ -156,7 +154,6 @@ def rollout_report(command, nodes, cpu, fields, others=()):
     return cli.ask_json(f"{command} web.json --no-fixes -n shop", snapshot, exit_codes=cli.ANY_VERDICT).report
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate --strategic-patch", "simulate -f", "gate -f"])
 @pytest.mark.parametrize(("cpu", "fields", "verdict"), ROLLOUTS.values(), ids=ROLLOUTS)
 def test_quota_that_stops_a_rollout_partway_needs_no_nodes(command, cpu, fields, verdict):

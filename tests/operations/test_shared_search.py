@@ -15,7 +15,6 @@ FULL_NODE = [m.node("a1"), m.pod("filler", m.pod_spec(3500, nodeName="a1"))]
 WAITING = [m.pod(f"fig-{index}", m.pod_spec(1000 + index)) for index in range(4)]
 
 
-@pytest.mark.slow("explain")
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 def test_pods_with_one_cause_get_no_search_of_their_own(command, monkeypatch):
     searched = []
@@ -28,7 +27,6 @@ def test_pods_with_one_cause_get_no_search_of_their_own(command, monkeypatch):
     assert [fix["proof"] for item in items for fix in item["fixes"][:1]] == ["passes"] * len(WAITING)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fields", [{}, {"nodeSelector": {m.HOSTNAME: "a1"}}, {"nodeSelector": {"pool": "genral"}}])
 def test_fix_passes_for_each_pod_that_lists_it_as_tested(fields):
     cluster = [*FULL_NODE, *WAITING, m.pod("odd", m.pod_spec(2000, **fields))]

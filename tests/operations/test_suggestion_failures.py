@@ -80,7 +80,6 @@ def verdict_of(result):
     return result.exit_code, result.report["verdict"], [entry["workload"] for entry in result.report["blocked"]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS_WITH_FIXES)
 def test_every_command_keeps_its_verdict_and_warns(command, monkeypatch):
     expected = cli.run(*command.split(), "-o", "json")

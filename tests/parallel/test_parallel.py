@@ -51,7 +51,6 @@ def test_auto_mode_runs_slow_jobs_in_worker_processes(monkeypatch):
     assert os.getpid() not in set(parallel_map(worker_pid, None, range(4), Workers(None)))
 
 
-@pytest.mark.slow
 def test_worker_crash_raises_worker_error():
     with pytest.raises(WorkerError, match="exited unexpectedly"):
         list(parallel_map(crash, None, range(4), Workers(2)))

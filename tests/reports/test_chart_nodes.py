@@ -51,7 +51,6 @@ def key_figures(document):
     return {figure.label: figure.value for figure in document.key_figures}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "label"),
     [

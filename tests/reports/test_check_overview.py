@@ -46,7 +46,6 @@ def screen(*options):
     return cli.run("check", "-c", "cluster.json", "--jobs", "1", *options).stdout
 
 
-@pytest.mark.slow("abandoned", "generated-1")
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_rows_and_totals_agree_with_the_risks(name, tmp_path):
     report = checked(tmp_path, *CLUSTERS[name])

@@ -183,7 +183,6 @@ def test_screen_has_the_refusals_of_every_report():
     assert {"fast", "large"} <= set(re.findall(r"\w+", screen_of(case).partition("NEW NODES")[2]))
 
 
-@pytest.mark.slow
 def test_gate_has_the_refusals_of_every_scenario():
     for key in ("fast", "large"):
         write_list(f"{key}-web.json", [web(nodeSelector={key: "yes"})])

@@ -14,7 +14,6 @@ FOLDER = Path(kschedctl.reports.__file__).parent / "schemas"
 REPORTS = tuple(kind.type() for kind in REPORT_KINDS.values())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("report", REPORTS)
 def test_the_shipped_schema_is_up_to_date(golden, report):
     text = json.dumps(generate_schema(report), indent=2, ensure_ascii=False) + "\n"
@@ -26,7 +25,6 @@ def test_every_shipped_schema_belongs_to_a_report_type():
     assert shipped == {f"{report.__name__.lower()}.schema.json" for report in REPORTS}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("report", REPORTS)
 def test_shipped_schemas_are_valid_json_schema(report):
     jsonschema.Draft202012Validator.check_schema(shipped_schema(report))

@@ -110,7 +110,6 @@ def test_harmless_loss_does_not_lead_with_an_earlier_pending_pod():
     assert result.text.startswith("✗ Without a1, no further pod would be pending, but 3 already were")
 
 
-@pytest.mark.slow("explain")
 @pytest.mark.parametrize("command", BARE)
 def test_one_root_cause_keeps_its_own_screen(command):
     huge = [m.deployment(f"huge-{index}", 1, m.pod_spec(9000 + index)) for index in range(2)]

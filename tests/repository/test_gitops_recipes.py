@@ -16,10 +16,9 @@ import yaml
 from tests.support import manifests as m
 from tests.support.pull_requests import CONFIG_MAP, NODES, SYSTEM, app, deploy, save
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(not (shutil.which("helm") and shutil.which("kubectl")), reason="needs helm and kubectl"),
-]
+pytestmark = pytest.mark.skipif(
+    not (shutil.which("helm") and shutil.which("kubectl")), reason="needs helm and kubectl"
+)
 ROOT = Path(__file__).parents[2]
 GUIDE = (ROOT / "docs/guides/gitops.md").read_text()
 URL = "https://git.example.com/acme/shop.git"
@@ -235,6 +234,7 @@ def test_set_overrides_the_values_files(follow, flag):
     assert [follow("Helm", {}, files, flags=f"{flag} cpu={cpu}") for cpu in (300, 9000)] == [0, 1]
 
 
+@pytest.mark.slow
 def test_unchanged_application_is_not_written_despite_random_values(follow):
     assert follow("Argo CD", argo(helm()), argo(helm())) == 0
     assert list(Path("rendered").glob("*/*")) == []
@@ -248,6 +248,7 @@ def test_application_that_cannot_be_rendered_blocks_only_changes_to_it(follow):
     assert [follow("Argo CD", files(1, 1), head) for head in (files(2, 1), files(1, 2))] == [0, 2]
 
 
+@pytest.mark.slow
 def test_inline_value_that_names_a_directory_is_no_reference(follow):
     def files(cpu):
         source = {"path": "other", "plugin": {}, "helm": {"valuesObject": {"tier": "docs"}}}
@@ -257,6 +258,7 @@ def test_inline_value_that_names_a_directory_is_no_reference(follow):
     assert follow("Argo CD", files(1), files(2)) == 0
 
 
+@pytest.mark.slow
 def test_repair_is_compared_with_the_last_commit_that_renders(follow):
     widget = m.manifest("example.com/v1", "Widget", "a")
     working = argo({"path": "apps/a"}) | PLAIN | {"apps/a/web.yaml": [app("web"), widget]}
@@ -265,6 +267,7 @@ def test_repair_is_compared_with_the_last_commit_that_renders(follow):
     assert [follow("Argo CD", working, broken), follow("Argo CD", working, broken, dict(working))] == [1, 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("broken_count", [2, 5, 12])
 def test_repair_finds_the_newest_commit_that_renders(follow, broken_count):
     def files(size):
@@ -310,6 +313,7 @@ def test_source_that_cannot_be_rendered_hides_no_other_source(follow):
     assert [follow("Argo CD", files(1), head) for head in (files(2), files(9000), files(1, 2))] == [0, 1, 2]
 
 
+@pytest.mark.slow
 def test_sync_settings_of_an_application_that_cannot_be_rendered_may_change(follow):
     def files(text, **spec):
         resource = application({"path": "other", "plugin": {"name": "docs"}})
@@ -324,6 +328,7 @@ def test_sync_settings_of_an_application_that_cannot_be_rendered_may_change(foll
     assert [follow("Argo CD", files("1"), head) for head in (harmless, moved, replaced)] == [0, 2, 2]
 
 
+@pytest.mark.slow
 def test_timing_of_a_release_that_cannot_be_rendered_may_change(follow):
     def files(**spec):
         return flux(helm_release("shop", "HelmRepository", **spec))
@@ -340,6 +345,7 @@ def test_application_that_cannot_be_rendered_stands_for_those_that_it_creates(fo
     assert [follow("Argo CD", files(1), head) for head in (files(1, "a"), files(9000))] == [0, 2]
 
 
+@pytest.mark.slow
 def test_label_that_names_a_directory_is_no_reference(follow):
     def files(cpu):
         own = {"apps/kustomization.yaml": [{"commonLabels": {"app": "a"}}], "apps/a/web.yaml": [app("web", cpu=cpu)]}
@@ -348,6 +354,7 @@ def test_label_that_names_a_directory_is_no_reference(follow):
     assert follow("Argo CD", files(1), files(2)) == 0
 
 
+@pytest.mark.slow
 def test_empty_options_do_not_choose_the_source_type(follow):
     def files(cpu):
         resource = application({"path": "apps/a", "directory": {"recurse": False}, "helm": {"valueFiles": []}})

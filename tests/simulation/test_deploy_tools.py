@@ -211,7 +211,6 @@ def test_changed_job_runs_again_if_its_tool_replaces_it(ask, annotations, cpu, e
     assert (code, scheduled(report), caveats(report)) == (expected, {"migrate": 1 - expected}, [])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("annotations", [{}, {f"{ARGO}sync-options": "Replace=true"}])
 def test_changed_job_is_otherwise_rejected_and_must_fit_if_that_is_allowed(ask, annotations):
     files = {"cluster": [*CLUSTER, job("1") | COMPLETE], "chart": [annotated(job("9"), annotations)]}

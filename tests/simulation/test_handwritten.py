@@ -143,7 +143,6 @@ def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
     assert (report["verdict"], "pods-assumed" in codes(report)) == (verdict, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "workloads",
     [

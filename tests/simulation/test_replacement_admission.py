@@ -87,7 +87,6 @@ def test_daemon_set_pod_comes_from_the_new_template(amount, expected):
     assert verdict(cluster, [m.workload("DaemonSet", "web", spec(cpu(amount)), **on_delete)]) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
     def revision(number):

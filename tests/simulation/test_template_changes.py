@@ -45,7 +45,6 @@ def cluster(cpu):
     return [node("n1", cpu=cpu), STORED, owned_replica_set("web-abc", deepcopy(STORED)), running]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", ["c.json", "snapshot.json"])
 @pytest.mark.parametrize(
     ("manifest", "code"),
@@ -73,7 +72,6 @@ def test_only_a_real_template_change_starts_a_rollout(ask, source, manifest, cod
     assert "rollout-may-be-stuck" not in caveats(report)
 
 
-@pytest.mark.slow
 def test_patch_of_an_ignored_field_starts_a_rollout(ask):
     template = {"spec": {"serviceAccountName": "other"}}
     patch = {"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"template": template}}

@@ -110,7 +110,6 @@ def test_node_added_during_a_run_gets_its_daemon_set_pods(register):
     assert list(placements(result).values()) == ["spare", "spare"]
 
 
-@pytest.mark.slow
 def test_controller_that_never_converges_is_an_error(register):
     register(type("Restless", (Controller,), {"on_idle": lambda self, world: True}))
     with pytest.raises(EndlessError, match="still changing"):

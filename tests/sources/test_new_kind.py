@@ -110,7 +110,6 @@ def test_both_kinds_survive_a_round_trip(folder, form):
     snapshot(folder, "diff", "cluster.json", form)
 
 
-@pytest.mark.slow
 def test_templates_and_conditions_are_reduced(folder):
     text = snapshot(folder, "convert", "cluster.json")
     assert "private-queue" in text

@@ -25,7 +25,6 @@ class Names:
         return tokens.sub(lambda match: self.originals[match[0]], text)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "words"),
     [

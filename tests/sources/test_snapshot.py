@@ -139,7 +139,6 @@ def test_dropping_unused_fields_keeps_scheduling_decisions(category, sample_size
         assert replay(cut) == replay(case.scenario), case.scenario.name
 
 
-@pytest.mark.slow
 def test_a_snapshot_matches_its_schema():
     validator = jsonschema.Draft202012Validator(snapshot_schema())
     for category in CATEGORIES:

@@ -78,7 +78,6 @@ def test_waiting_reason_loses_the_error_of_its_hook():
     assert read(ContainerStateWaiting, f"PostStartHookError: command '{SECRET}'", HOOK).reason == "PostStartHookError"
 
 
-@pytest.mark.slow("snapshot")
 @pytest.mark.parametrize("command", ["snapshot convert", "explain -o json -c", "explain -o html -c", "explain -c"])
 def test_export_and_existing_snapshot_show_only_the_reason(command):
     export = cluster_with({"state": {"waiting": {"reason": "PostStartHookError", "message": HOOK}}}, HOOK)

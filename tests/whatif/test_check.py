@@ -212,7 +212,7 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
     assert [caveat.weight for caveat in report.cluster.caveats if caveat.code == "pod-security"] == ["unknown"]
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     rng = random.Random(seed)

@@ -46,7 +46,6 @@ def test_node_stays_only_for_a_restart_that_works_today(objects, is_needed):
     assert holds(plan(*app("dns", "a", cpu=10), *objects)).get("c") == ("restart" if is_needed else None)
 
 
-@pytest.mark.slow
 def test_another_node_goes_instead():
     report = plan(*app("web", "a", "b"), cron_job(pod=ON_C), flags="")
 

@@ -69,7 +69,7 @@ def comparing_nodes_for_each_workload(monkeypatch):
     monkeypatch.setattr(NodeChanges, "suspects", lambda self, *pods: suspects(NodeChanges(self._witnesses), *pods))
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", [0, 3, 4])
 @pytest.mark.parametrize(
     ("command", "cluster", "general_path"),

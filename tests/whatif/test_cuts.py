@@ -84,7 +84,6 @@ def test_cut_names_the_option_that_finds_the_race(question, monkeypatch):
     assert "not-fully-checked" not in unknown_codes(lifted)
 
 
-@pytest.mark.slow("gate", "check", "shrink")
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_roomy_cluster_passes_at_any_limit(question, monkeypatch):
     lower_limits(monkeypatch)

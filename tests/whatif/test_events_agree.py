@@ -27,7 +27,6 @@ def blocked(case):
     return {entry["workload"]["name"] for entry in case.report()["blocked"]}
 
 
-@pytest.mark.slow
 def test_commands_agree_on_lost_and_drained_nodes(sample_size):
     outcomes = Counter()
     for seed in range(sample_size(60, at_least=5)):
@@ -51,7 +50,6 @@ def test_commands_agree_on_lost_and_drained_nodes(sample_size):
     assert len(outcomes) == 2
 
 
-@pytest.mark.slow
 def test_gate_loses_the_margins_that_check_reports(sample_size):
     kinds = set()
     for seed in range(sample_size(40, at_least=4)):
@@ -78,7 +76,6 @@ def _is_tight(result, _):
     return is_worth_repeating(result, passes=True)
 
 
-@pytest.mark.slow
 def test_shortcuts_change_no_risk(sample_size, monkeypatch):
     def risks(cluster):
         fields = ("workload", "event", "effect", "targets", "running", "likelihood")

@@ -172,7 +172,6 @@ def test_scheduled_pods_are_bound_in_the_final_cluster():
     assert all(isinstance(r.pod.source, Pod) for r in session.cluster.pods.records)
 
 
-@pytest.mark.slow
 def test_repeated_failure_trials_do_not_accumulate_state(monkeypatch):
     monkeypatch.setattr(SpareNodes, "covers_failure", lambda *_: False)
     count = 6

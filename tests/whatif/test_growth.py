@@ -78,7 +78,6 @@ def test_hint_tells_fixed_workloads_from_none(selection, has_pods):
     assert ("KIND/NAME" in result.stderr) == has_pods
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "percent", "cause", "resource"),
     [

@@ -29,7 +29,6 @@ def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     assert ask(f"simulate -c c.json -f m.json --add-node like=big {STRICT}")[0] == 0
 
 
-@pytest.mark.slow
 def test_order_of_the_manifests_does_not_change_the_finding(ask):
     _, report = ask("simulate -c c.json -f m.json", c=UNEVEN, m=[SMALL, LARGE])
     assert (report["verdict"], unknown_codes(report)) == ("no", {"order-dependent"})
@@ -77,7 +76,6 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
     assert unknown_codes(ask(f"{command} -c c.json", c=[*ROOMY, *displaced])[1]) == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1 --orders 10"])
 def test_plan_and_sweep_repeat_their_result(ask, command):
     sweep = scenario({"schedulable": "all"}, manifests=["m.json"])
@@ -87,7 +85,6 @@ def test_plan_and_sweep_repeat_their_result(ask, command):
     assert unknown_codes(ask(f"{command} -c c.json", c=ROOMY)[1]) == set()
 
 
-@pytest.mark.slow
 def test_gate_compares_its_own_expectations(ask):
     """All pods are scheduled in every order, but in some only by preemption."""
     urgent = m.deployment("large", 1, m.pod_spec(3500, priorityClassName="urgent"))

@@ -161,7 +161,6 @@ def test_commands_agree_on_a_node_that_the_autoscaler_replaces(fail_on, verdict)
     assert report["verdict"] == verdict
 
 
-@pytest.mark.slow
 def test_karpenter_launches_no_node_into_a_lost_zone_in_any_order():
     cluster = nodes()
     cluster += [*karpenter(cluster, None), *app("web", "a1", "a2", "b1", "b2", cpu=3000)]

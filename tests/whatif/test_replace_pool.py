@@ -140,7 +140,6 @@ VERDICTS = {
 OTHER_COMMANDS = ("gate scenario.json", "check --fail-mode gone", "plan")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate --orders 2", *OTHER_COMMANDS])
 @pytest.mark.parametrize("name", VERDICTS)
 def test_every_command_gives_the_same_verdict(name, command):

@@ -208,7 +208,6 @@ def test_requests_that_stop_a_rollout_are_not_offered(cpu):
     assert "2050m" not in json.dumps([fix["changes"] for fix in report["fixes"]])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "removed"), [(2.5, 3), (9, 0)])
 def test_cron_jobs_must_fit_but_need_not_run_together(cpu, removed):
     jobs = [patched(cron_job(3000), metadata={"name": name}) for name in ("daily", "weekly")]

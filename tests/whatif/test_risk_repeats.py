@@ -23,7 +23,6 @@ pytestmark = pytest.mark.usefixtures("in_tmp_path")
         pytest.param((1900, 1000), "-l app=other", 1, id="not selected"),
     ],
 )
-@pytest.mark.slow("proven", "packing")
 def test_orders_of_a_node_loss(free_cpu, options, orders, monkeypatch):
     runs = Counter()
     simulate = Disruption.simulate
@@ -45,7 +44,7 @@ def test_orders_of_a_node_loss(free_cpu, options, orders, monkeypatch):
     assert runs["node-loss", "a"] == orders
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("build", [crowded, lambda seed: generated(seed)[1]], ids=["crowded", "generated"])
 @pytest.mark.parametrize("options", ["", "-l app=app0 --fail-on degraded"])

@@ -50,7 +50,6 @@ def counting(session: Session) -> None:
     CapacityCounter(session, OPTIONS).count_capacity(FillRequest([ReplicaSource(obj, 1, False)], max_sets=20))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ask", [draining, releasing, other_admission, counting])
 def test_repeated_simulations_do_not_leak_pod_objects(ask: Callable[[Session], None]):
     session = Session(objects(CLUSTER), CONFIGURATION)

@@ -107,6 +107,7 @@ def test_possible_risk_of_a_baseline_excuses_no_certain_one(room, exit_code):
     assert checked(room, *singles("abcd"), options="--baseline old.json", old=baseline).exit_code == exit_code
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_no_order_avoids_a_certain_effect(seed):
     simulator = simulate(session(parsed(*crowded(seed))), SchedulingOptions(), SimulationSpec()).simulator

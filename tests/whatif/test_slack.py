@@ -31,7 +31,6 @@ def compare_with_always_repeating(seeds, count=10):
     return skipped, repeated, can_fail
 
 
-@pytest.mark.slow
 def test_no_skipped_success_fails_in_another_order(sample_size):
     skipped, repeated, can_fail = compare_with_always_repeating(range(sample_size(150, at_least=50)))
     assert skipped
@@ -50,7 +49,6 @@ def test_slack_is_sampled_in_every_zone(node_count):
     assert slack_of(first.simulator) >= ENOUGH_SLACK
 
 
-@pytest.mark.slow
 def test_simulation_that_never_reads_its_order_is_the_same_in_every_order(sample_size):
     options = SchedulingOptions(tie_break=TieBreak.FIRST)
     unread_count = 0

@@ -114,7 +114,6 @@ def random_cluster(rng):
     return names, cluster
 
 
-@pytest.mark.slow
 def test_settled_trials_pass_in_the_simulation(sample_size, monkeypatch):
     monkeypatch.setattr(spare_nodes, "ENOUGH_SLACK", 1)  # the one unchanged node that the proof needs
     settled_count = failed_count = 0

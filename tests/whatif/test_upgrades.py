@@ -159,7 +159,7 @@ def test_slow_drain_is_a_caveat_in_drain_and_gate(ask, fields):
         assert "upgrade-timeout" in caveats(result)
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
     flags = f"-c c.json --platform {('eks', 'gke', 'aks', 'none')[seed % 4]}"

@@ -13,7 +13,6 @@ def test_recording_matches_the_generator():
     assert [case["change"] for case in CASES] == [generate_edit(case["seed"])["change"] for case in CASES]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("part", range(2))
 def test_manifest_change_and_server_agree(tmp_path, part):
     answers = ((case, edits.our_answers(case, tmp_path, as_snapshot=part == 0)) for case in CASES[part::2])

@@ -6,7 +6,6 @@ from tests.accuracy.admission_differential.comparison import read_cases
 from tests.accuracy.admission_differential.policies import RECORDING, our_answer
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("part", range(2))
 def test_denies_what_the_api_server_denies(tmp_path, part):
     cases = read_cases(RECORDING)[part::2]

@@ -10,7 +10,6 @@ from tests.accuracy.differential.__main__ import read_records
 RECORDS = read_records(Path(__file__).with_name("sample.jsonl.xz"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("record", RECORDS, ids=lambda record: f"{record['tool']}-{record['seed']}")
 def test_gate_agrees_with_the_deploy_tool(record, tmp_path):
     assert compare.classify(record, compare.predict(record, tmp_path)) in ("both pass", "both fail", "unknown, fails")

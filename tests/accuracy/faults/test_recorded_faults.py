@@ -52,7 +52,6 @@ def test_cause_and_first_fix_have_the_faulty_setting(in_tmp_path, kind):
         assert score.corrects_setting(fault, report, record)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["priority-class", "daemonset-grew", "storage-class"])
 def test_export_that_shows_what_it_lacks_never_turns_a_no_into_a_yes(in_tmp_path, kind):
     counts = Counter()

@@ -6,7 +6,6 @@ from tests.accuracy.faults import records
 from tests.accuracy.latent_faults import replay, score
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "role", "exit_code"),
     [

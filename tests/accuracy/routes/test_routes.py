@@ -17,18 +17,28 @@ from tests.accuracy.routes.workloads import KINDS
 
 COVERED = {name for text in (*(row.covers for row in ROWS.values()), *WITHOUT_ROW) for name in text.split()}
 GROUPS = [group for groups in INVENTORY.values() for group in groups]
+DISTINCT_COLUMNS = ("explain-file", "gate-f", "scale", "delete", "drain", "survives")
+"""Together, these questions send every kind of request that an obstacle can stop."""
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("row", "kind"), [(name, kind) for name, row in ROWS.items() for kind in row.kinds])
-def test_every_question_gets_the_real_verdict(tmp_path, row, kind):
-    cells = matrix.replay(row, kind, tmp_path)
-
+def assert_real_verdicts(row, cells):
     assert cells
     if row in KNOWN_GAPS:
         assert {cell.grade for cell in cells.values()} == {matrix.Grade.FALSE_PASS}
     else:
         assert {column: cell for column, cell in cells.items() if not cell.is_right} == {}
+
+
+@pytest.mark.parametrize("row", ROWS)
+def test_every_obstacle_gets_the_real_verdict(tmp_path, row):
+    kind, *_ = ROWS[row].kinds
+    assert_real_verdicts(row, matrix.replay(row, kind, tmp_path, DISTINCT_COLUMNS))
+
+
+@pytest.mark.slow("healthy-Deployment", *(f"quota-{kind}" for kind in KINDS))
+@pytest.mark.parametrize(("row", "kind"), [(name, kind) for name, row in ROWS.items() for kind in row.kinds])
+def test_every_question_gets_the_real_verdict(tmp_path, row, kind):
+    assert_real_verdicts(row, matrix.replay(row, kind, tmp_path))
 
 
 @pytest.fixture(params=[toy_plugin.NoNewPods, toy_plugin.NoWrites])
@@ -38,7 +48,6 @@ def plugin(request):
     PLUGINS.remove(request.param)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_toy_plugin_stops_every_question(in_tmp_path, plugin, kind):
     stops = Need.POD if plugin is toy_plugin.NoNewPods else ~Need.NOTHING

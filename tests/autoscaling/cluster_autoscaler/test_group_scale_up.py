@@ -75,7 +75,6 @@ def redact():
     return Path("redacted.json").replace("cluster.json").read_text()
 
 
-@pytest.mark.slow
 def test_group_grows_up_to_its_maximum(deploy):
     assert deploy(MAIN, 10).pools == {asg("main"): 2}
     result = deploy(MAIN, 41)
@@ -223,7 +222,6 @@ def test_node_template_keeps_daemon_set_pods_after_last_node_is_removed(deploy):
     assert (result.fits, result.count) == (True, 3)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "fits"),
     [
@@ -390,7 +388,6 @@ def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
     assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "entry", [{"name": "main"}, {"name": asg("main")}, {"name": "mine", "nodeSelector": {EKS_POOL: "main"}}]
 )

@@ -155,7 +155,6 @@ def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
     assert (result.passed, "local storage" in result.stdout) == (True, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("minimum", "cpu", "removed"), [(0, "100m", 3), (2, "100m", 2), (0, "1500m", 2)])
 def test_autoscaler_removes_only_the_nodes_that_can_go_together(ask, minimum, cpu, removed):
     names = [f"n{i}" for i in range(4)]

@@ -74,7 +74,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow("not reported", "reported", "overlay")
 @pytest.mark.parametrize("name", CASES)
 def test_nodes_for_an_extended_resource(name):
     case, verdict, node_count = CASES[name]
@@ -100,7 +99,6 @@ def test_node_that_is_launched_for_another_pod_has_the_resource():
     assert (report["verdict"], len(new_nodes(report))) == ("yes", 1)
 
 
-@pytest.mark.slow
 def test_snapshot_keeps_the_overlay():
     write_files(cluster=[*with_device(), overlay()], release=release())
     cli.run("snapshot", "convert", "cluster.json", "--to", "snapshot", "-o", "saved.json")
@@ -117,7 +115,6 @@ UPGRADES = {
 }
 
 
-@pytest.mark.slow("not reported-drain", "reported-drain")
 @pytest.mark.parametrize("route", ["drain", "gate"])
 @pytest.mark.parametrize("name", UPGRADES)
 def test_upgrade_relies_only_on_resources_that_karpenter_expects(name, route):

@@ -179,7 +179,6 @@ def test_failed_zone_still_counts_for_spread(simulate):
     )
 
 
-@pytest.mark.slow
 def test_launched_node_claim_is_used_first_and_only_once(simulate):
     report = simulate([pool(limits={"cpu": 12}), managed("starting", "b")[1]], web(5))
     assert (new_nodes(report), counts(report)) == (["m5.xlarge zone-b"], (4, 1))

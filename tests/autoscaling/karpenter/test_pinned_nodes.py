@@ -131,7 +131,6 @@ def test_event_outlasts_a_change_only_as_a_doubt_and_if_unexplained(ask, command
     assert (result["blockers"], bool(result["recorded"]), result["recordedBeforeChange"]) == ([], remains, remains)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "expected"), [("ab", 1), ("aa", 0)])
 def test_plan_names_the_workloads_that_it_gathers_on_one_node(ask, nodes, expected):
     _, owner = s.deployment("web", 2)

@@ -90,7 +90,6 @@ def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
     assert bool(ask("drain a -c c.json", c=cluster)[1]["scaleDown"][0]["blockers"]) == is_kept
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("new", "is_doubt"), [(node_pool(OPEN), False), (node_pool(WHEN_EMPTY, **TAINTED), True)])
 def test_shrink_doubts_a_drift_but_not_the_removal_that_it_asks_about(ask, new, is_doubt):
     report = ask("plan --shrink -f r.json -c c.json", c=[*RUNNING, node_pool(WHEN_EMPTY)], r=[new])[1]

@@ -57,7 +57,6 @@ def test_outcome_of_change(name):
     assert RenderedChange(files(), head).outcome == outcome
 
 
-@pytest.mark.slow
 def test_resumed_kustomization_is_not_excused_by_its_base():
     large = deployment(cpu=OVERSIZED)
 
@@ -100,7 +99,6 @@ def test_unknown_size_does_not_block_other_workloads():
     assert RenderedChange(base, head).gate()["verdict"] == "yes"
 
 
-@pytest.mark.slow
 def test_deleted_secret_may_be_replaced_by_its_generator():
     base = files(beside=[SECRET], postBuild=EXTERNAL)
     generator = resource("external-secrets.io/v1", "ExternalSecret", "vars")

@@ -105,7 +105,7 @@ def test_survival_keeps_the_title_that_names_its_junit_case(report_of):
     assert report.scenarios[0].expectations[0].title.endswith("(Node objects deleted)")
 
 
-@pytest.mark.parametrize("name", ["PDB", pytest.param("drain", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("name", ["PDB", "drain"])
 def test_blocked_drain_lists_the_advice_of_its_cause(report_of, name):
     (scenario,) = report_of(*FAILURES[name][:2]).scenarios
     assert scenario.expectations[0].next_steps == [f"To drain a1: {scenario.causes[0].cause.next_step}"]

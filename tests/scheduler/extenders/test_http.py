@@ -123,7 +123,6 @@ def test_tls_works_with_certificate_files_or_inline_data(tls_server, tls, decisi
     assert feasible(decision) == ["n2"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "works"),
     [

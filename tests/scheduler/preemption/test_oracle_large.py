@@ -2,8 +2,6 @@
 
 import random
 
-import pytest
-
 from tests.support.builders import ZONE, decide, node, pod, session
 from tests.support.preemption_oracle import actual_result, expected
 
@@ -39,7 +37,6 @@ def budget(i, allowed):
     }
 
 
-@pytest.mark.slow
 def test_victims_match_the_naive_reference_on_5000_nodes():
     budgets = [budget(i, i % 2) for i in range(4)]
     loaded = session(large_cluster(1), budgets)
@@ -50,7 +47,6 @@ def test_victims_match_the_naive_reference_on_5000_nodes():
     assert actual == expected(decision)
 
 
-@pytest.mark.slow
 def test_victims_match_the_naive_reference_with_topology_spread():
     spread = {
         "maxSkew": 2,

@@ -102,7 +102,6 @@ preemptors = st.builds(
 )
 
 
-@pytest.mark.slow
 @examples(300, suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow])
 @given(clusters(), preemptors)
 def test_victims_match_the_naive_reference_on_random_clusters(objects, preemptor):
@@ -111,7 +110,6 @@ def test_victims_match_the_naive_reference_on_random_clusters(objects, preemptor
     assert actual_result(decision) == expected(decision)
 
 
-@pytest.mark.slow
 def test_reprieving_by_subtraction_equals_running_the_filters(monkeypatch, sample_size):
     by_resources = select_victims._evictions_by_resources
     nominated_counts = []
@@ -136,7 +134,6 @@ def test_reprieving_by_subtraction_equals_running_the_filters(monkeypatch, sampl
     assert {0, 1} <= set(nominated_counts)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("resource", ["cpu", "memory"])
 def test_amounts_that_overflow_give_the_same_victims_as_the_filters(monkeypatch, resource):
     amounts = ("1", "3", "1Ei", "4Ei", "7Ei", "8Ei", "9E")

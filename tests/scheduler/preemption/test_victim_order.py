@@ -39,7 +39,6 @@ def as_go_sorts(pods, *, clock):
     return order
 
 
-@pytest.mark.slow
 @examples(50)
 @given(rows=st.lists(pods_of_a_row, min_size=1, max_size=4))
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=str)

@@ -75,7 +75,6 @@ def random_cluster(rng):
     return list(zones), objects
 
 
-@pytest.mark.slow
 def test_proven_trials_pass_in_the_simulation(sample_size):
     outcomes = Counter()
     for seed in range(sample_size(400, at_least=30)):
@@ -94,7 +93,6 @@ def test_proven_trials_pass_in_the_simulation(sample_size):
     assert min(outcomes[True], outcomes[False]) > 30
 
 
-@pytest.mark.slow
 def test_no_placement_fills_more_nodes_than_the_bound():
     rng = np.random.default_rng(1)
     placements = np.eye(4)[list(product(range(4), repeat=4))]  # (placement, pod, node)

@@ -87,7 +87,6 @@ def test_cordoned_node_needs_no_update():
     assert report_of("drain n0", *WEB, *policy("false", "UPDATE", "nodes"), nodes=nodes)["verdict"] == "yes"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("expression", "verdict", "removed"), [("false", "yes", 1), (UNDECIDED, "unknown", 2)])
 def test_shrink_keeps_only_the_nodes_with_a_refused_eviction(expression, verdict, removed):
     report = report_of("plan --shrink", *WEB, *policy(expression, *EVICTION), nodes=NODES[:3])

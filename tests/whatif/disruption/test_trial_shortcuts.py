@@ -23,8 +23,6 @@ from tests.support.cases import labeled, parsed
 from tests.support.check_clusters import app, running
 from tests.support.tight_clusters import PENDING, tight_cluster
 
-SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 12))]
-
 
 def settled(objects):
     loaded = session(parsed(*objects), score_single=False)
@@ -44,8 +42,8 @@ def outcomes(simulator, without=()):
     return results
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.sampled
+@pytest.mark.parametrize("seed", range(12))
 def test_trials_are_the_same_without_inert_pods_or_remembered_templates(seed, monkeypatch):
     simulator = settled(tight_cluster(seed))
     inert = inert_pods(simulator)
@@ -97,7 +95,6 @@ def proven_restarts(simulator):
             yield Disruption(DisruptionKind.ROLLOUT, workload=key)
 
 
-@pytest.mark.slow
 def test_proven_restarts_pass_without_new_nodes():
     count = 0
     for seed in range(30):
@@ -128,7 +125,8 @@ def test_other_processes_find_the_same_risks_and_scale_ups(seed, budget, monkeyp
     assert results[0] == results[1]
 
 
-@pytest.mark.parametrize("seed", SEEDS[:6])
+@pytest.mark.sampled
+@pytest.mark.parametrize("seed", range(6))
 def test_rejections_by_group_of_nodes_equal_those_of_each_node(seed):
     with Disruption(DisruptionKind.ZONE_LOSS, ("a",)).trial(settled(tight_cluster(seed))) as result:
         for pod in (pod for pod in result.tasks if pod.pending):

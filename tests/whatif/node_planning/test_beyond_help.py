@@ -136,7 +136,6 @@ def test_instance_type_with_two_sizes_offers_both():
     assert (row["like"], bool(row["size"])) == ("big", True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "pools"), [(3000, ["other"]), (1000, [])])
 def test_only_a_pool_without_a_spare_node_is_left_out(cpu, pools):
     others = [labeled(m.node(name), {"pool": "other"}) for name in "xy"]
@@ -158,7 +157,6 @@ def test_pool_without_a_spare_node_keeps_its_nodes_while_another_shrinks(cpu, po
     assert [removal["name"] in NODES for removal in report["nodes"]] == [True] * (len(NODES) - 2)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("filler_cpu", "pools"), [(2800, ["other"]), (500, [])])
 def test_pool_that_lacks_a_spare_node_in_some_orders_is_left_out(filler_cpu, pools):
     """If node x is lost, the small pod can take the only node that has room for the large one."""

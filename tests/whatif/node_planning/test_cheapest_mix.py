@@ -101,7 +101,7 @@ def random_release(rng):
         yield workload("Deployment", name, rng.randint(1, 8), cpu=f"{rng.choice((250, 500, 1000, 1500))}m", pod=more)
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_plan_schedules_all_pods_and_respects_the_lower_bound(seed):
     rng = random.Random(seed)

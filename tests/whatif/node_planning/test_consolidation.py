@@ -112,7 +112,7 @@ def random_cluster(rng, count, *, full=0.7):
     return cluster
 
 
-@pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("priced", [pytest.param(True, id="prices"), pytest.param(False, id="no prices")])
 @pytest.mark.parametrize("seed", range(3))
 def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, priced):
@@ -285,7 +285,6 @@ def test_node_is_removed_in_waves_if_a_pdb_limits_evictions():
     assert plan.waves == 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("survival", "unit"),
     [
@@ -311,7 +310,6 @@ def test_nothing_is_removed_if_the_full_cluster_fails_survival():
     assert (names(result), result.failed.failed) == ([], ("n1",))
 
 
-@pytest.mark.slow
 def test_release_needs_capacity_and_blocks_removal_if_it_does_not_fit():
     cluster = [sized("n1", 4), sized("n2", 4)]
     fits = workload("Deployment", "web", 3, cpu="1")
@@ -403,7 +401,6 @@ def test_the_packing_bound_never_rules_out_pods_that_fit():
     assert beyond_totals > 10
 
 
-@pytest.mark.slow
 def test_node_stays_if_its_pods_fit_elsewhere_only_in_some_orders():
     result = shrunk(random_cluster(random.Random(10), 10, full=0.5), shapes=shapes())
 

@@ -54,7 +54,6 @@ def test_growth_plan_has_the_autoscalers_maximum():
     assert pool["sizeLimits"] == [{"zone": "", "maximum": 3, "nodes": 4}]
 
 
-@pytest.mark.slow
 def test_pool_that_already_lacks_capacity_keeps_what_it_has():
     cluster = [m.node("big", cpu=12000), m.node("used"), m.node("spare")]
     cluster += app("web", "big", "big", "big", "used", cpu=3900, strategy=RECREATE)

@@ -48,7 +48,6 @@ def test_forecast_of_pending_pods_equals_the_simulation(case):
     assert min(pending) == 0 < max(pending)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pending", [0.0, 99.0])
 def test_wrong_forecast_still_gives_a_plan_that_works(monkeypatch, pending):
     monkeypatch.setattr(PendingPodForecast, "estimate_pending", lambda _, added, __: np.full(added.shape[1], pending))

@@ -21,7 +21,6 @@ def screen(case):
     return " ".join(cli.run(*case.arguments).stdout.split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("option", "is_failing_today"), [("", True), ("--survive today", True), ("", False)])
 def test_rollout_that_worsens_a_node_loss_does_not_make_the_bare_minimum_the_plan(option, is_failing_today):
     on_batch = {"nodeSelector": {"pool": "batch"}, "tolerations": [{"operator": "Exists"}]}

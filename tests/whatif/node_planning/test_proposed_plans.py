@@ -77,7 +77,6 @@ def test_safe_plan_is_verified_in_every_order_whatever_it_costs(command, monkeyp
     assert (pool_size(report), unknown_codes(report), survived) == (7, set(), set(range(12)))
 
 
-@pytest.mark.slow
 @both_plans
 @pytest.mark.parametrize("risk", [None, EstimatedRisk(DisruptionKind.NODE_LOSS, "cpu", needs_bad_luck=False)])
 def test_simulation_corrects_a_model_that_is_always_wrong(command, risk, monkeypatch):

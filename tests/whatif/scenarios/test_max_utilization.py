@@ -43,7 +43,6 @@ SCOPES = {
 }
 
 
-@pytest.mark.slow("other pool", "no release", "DaemonSet")
 @pytest.mark.parametrize("name", SCOPES)
 def test_pools_in_scope(name):
     release, options, pools = SCOPES[name]

@@ -39,7 +39,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow("taint", "exactly", "no release")
 @pytest.mark.parametrize("name", CASES)
 def test_headroom_must_be_usable(name):
     case, verdict = CASES[name]

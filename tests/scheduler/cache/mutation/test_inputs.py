@@ -95,7 +95,6 @@ CLUSTERS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("objects", "fit"), CLUSTERS.values(), ids=CLUSTERS)
 def test_snapshots_keep_the_result_but_no_secrets(ask, objects, fit):
     expected = ["vpa-update-pending" for obj in objects if obj["kind"] == "VerticalPodAutoscaler"]

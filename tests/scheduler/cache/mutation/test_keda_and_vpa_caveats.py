@@ -10,7 +10,6 @@ def counting(report, code):
     return [caveat["mayChangeAnswer"] for caveat in report["cluster"]["caveats"] if caveat["code"] == code]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fallback", "spec", "expected"),
     [
@@ -31,7 +30,6 @@ def test_keda_fallback_caveat_affects_result_only_if_it_does_not_fit(ask, fallba
     assert (code, report["placed"], counting(report, "keda-fallback")) == (0, 2, expected)
 
 
-@pytest.mark.slow
 def test_drain_of_redacted_snapshot_reports_the_keda_fallback_caveat(ask):
     keda = scaled_object(fallback={"replicas": 9, "behavior": "static"})
     ask("snapshot convert c.json --redact names -o s.json", c=[*nodes(), *running(), keda])
@@ -44,7 +42,6 @@ def with_lower_bound(cpu):
     return data
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("autoscaler", "expected"),
     [

@@ -123,7 +123,6 @@ RELEASES = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("objects", "fields", "fit", "unknown"), RELEASES.values(), ids=RELEASES)
 def test_new_replicas_get_sidecars_and_requests_seen_on_running_pods(ask, objects, fields, fit, unknown):
     _, report = ask(RELEASE, c=[*nodes(), *objects], m=[deployment(12, **fields)])
@@ -193,7 +192,6 @@ def test_request_overridden_by_a_webhook_is_not_lowered_as_a_fix(ask, actual, of
     assert ("requests/cpu" in fixes(ask, [node("a"), *web], web[0])) == offered
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("objects", "fit"), [(running(containers=CUSTOM), 9), (RAISED, 3)], ids=["sidecar", "raised"])
 def test_gate_and_scale_count_injected_sidecars_and_raised_requests(ask, objects, fit):
     for replicas, code in [(fit, 0), (fit + 1, 1), (12, 1)]:

@@ -10,7 +10,6 @@ SIMULATE = "simulate -c c.json -f m.json"
 KEDA_OWNED = {"ownerReferences": [{"kind": "ScaledObject", "name": "web", "controller": True}]}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", [hpa(20, 30), scaled_object(minReplicaCount=20)], ids=["HPA", "KEDA"])
 @pytest.mark.parametrize("location", ["c", "m"])
 def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, location):
@@ -54,7 +53,6 @@ def test_hpa_bounds_apply_to_stateful_sets_and_argo_rollouts(ask, version, kind)
     assert counts(ask(SIMULATE, c=nodes(), m=[target, hpa(4, 5, {"kind": kind, "name": "web"})])[1]) == (4, 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("maximum", "code"), [(7, 0), (8, 1)])
 def test_rollout_at_max_replicas_with_a_zone_down_needs_surge_capacity(ask, maximum, code):
     release = deployment(strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}, **OTHER)
@@ -92,7 +90,6 @@ def test_replica_count_that_cannot_be_applied_is_a_caveat(ask, command, flags, a
     assert caveats(report) == ["replicas-not-applied"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "maximum", "code"), [("hpa", 12, 0), ("hpa", 13, 1), ("deploy", 13, 0)])
 def test_capacity_of_an_hpa_fails_if_max_replicas_do_not_fit(ask, name, maximum, code):
     result, report = ask(f"capacity {name}/web -c c.json", c=[*nodes(), *running(), hpa(2, maximum)])

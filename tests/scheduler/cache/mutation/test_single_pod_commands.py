@@ -11,7 +11,6 @@ pytestmark = pytest.mark.parametrize("command", ["explain", "preempt"])
 DAPR = running(annotations={"dapr.io/enabled": "true"})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "objects", "expected"),
     [

@@ -55,7 +55,6 @@ def unknown(ask, command=RELEASE, **files):
     return text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "fields"), INJECTED.items(), ids=INJECTED)
 def test_webhook_injected_scheduling_constraint_is_a_caveat(ask, name, fields):
     cluster = [*nodes(), HIGH, *running(**fields)]
