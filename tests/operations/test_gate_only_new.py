@@ -201,6 +201,18 @@ def test_changes_are_part_of_what_is_new(change, exit_code):
     assert gate(f"--no-fixes --only-new {SURVIVE} {change}", UNTIDY, ()).exit_code == exit_code
 
 
+def test_empty_release_file_names_the_way_to_delete_everything(in_tmp_path):
+    (in_tmp_path / "empty.yaml").touch()
+    (in_tmp_path / "empty").mkdir()
+
+    refused, deleted = (
+        gate(f"-f {path} --base base.json {SPARE}", UNTIDY, (), base=WEB[:1]) for path in ("empty.yaml", "empty")
+    )
+
+    assert "empty directory" in refused.report["scenarios"][0]["error"]
+    assert (refused.exit_code, deleted.exit_code) == (2, 0)
+
+
 def test_only_new_needs_something_to_compare():
     result = gate(f"--only-new {SURVIVE}", UNTIDY, ())
 

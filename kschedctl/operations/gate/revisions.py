@@ -19,7 +19,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.manifests import read_manifests
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
-from kschedctl.sources.document import raise_all
+from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, raise_all
 from kschedctl.sources.misplaced_inputs import RENDER_HINTS
 from kschedctl.sources.paths import ResolvedPath, check_links_below, is_empty_directory, resolve
 from kschedctl.sources.yaml import read_yaml, split_parts
@@ -89,7 +89,13 @@ def read_revisions(
     except KschedError as error:
         base = None
         base_error = problems_of(error)[0]
-    release, shared = _Files(release_paths, open_stdin, is_base=False).read(read, base_problems if base else ())
+    try:
+        release, shared = _Files(release_paths, open_stdin, is_base=False).read(read, base_problems if base else ())
+    except InputError as error:
+        if error.message != EMPTY_INPUT_MESSAGE:
+            raise
+        hint = "A failed render leaves such a file. To delete all objects of the base, pass an empty directory."
+        raise InputError(error.message, place=error.place, hint=hint) from error
     shared_problems = [problem for _, problem in shared]
     raise_all(shared_problems if _is_blank(release) else [])
     return Revisions(release, base, base_error, shared_problems)
