@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from msgspec.structs import replace
 
@@ -27,12 +27,11 @@ def deployed_keys(release: ManifestSet, cluster: Store) -> set[WorkloadKey]:
     return set(map(user_facing_key, release.objects)) - changed
 
 
-def live_revision(release: ManifestSet, cluster: Store) -> ManifestSet:
-    """Return the workloads that a release leaves as they are. Applying them shows the problems that they have now.
+def live_revision(release: ManifestSet, deployed: Container[WorkloadKey], cluster: Store) -> ManifestSet:
+    """Return the `deployed` workloads of a release. Applying them shows the problems that they have now.
 
     They are the live objects and not the manifests, so that no mistake in a manifest is on both sides.
     """
-    deployed = deployed_keys(release, cluster)
     workloads = [obj for obj in release.pods_and_workloads if workload_key(obj) in deployed]
     return _with_live_objects(ManifestSet(), workloads, cluster)
 

@@ -213,6 +213,13 @@ def test_empty_release_file_names_the_way_to_delete_everything(in_tmp_path):
     assert (refused.exit_code, deleted.exit_code) == (2, 0)
 
 
+@pytest.mark.parametrize(("rollout", "exit_code"), [("rolling", 0), ("add", 1)])
+def test_further_copy_of_a_deployed_workload_is_new(rollout, exit_code):
+    result = gate(f"--no-fixes --only-new --rollout {rollout}", UNTIDY, [deployment("db", 2, 3300, **DATA)])
+
+    assert result.exit_code == exit_code
+
+
 def test_only_new_needs_something_to_compare():
     result = gate(f"--only-new {SURVIVE}", UNTIDY, ())
 

@@ -30,6 +30,7 @@ from kschedctl.operations.simulate.api import (
 )
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
+from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.base_revision import change_alone, new_template_keys, unchanged_keys
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import cluster_changes
@@ -40,6 +41,7 @@ from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
@@ -116,11 +118,13 @@ class Baseline(Struct, frozen=True, dict=True):
         if self._context is None:
             return check(inputs), None
         impact = Impact(self._context.result, result)
-        required = impact.retried | self._required_keys if self.judges_change else ()
-        comparison = Comparison(impact, inputs, self._results, required)
         if not self.judges_change:
+            # No verdict rests on this comparison, so a large cluster gets it in one order of events.
+            options = replace(inputs.options, orders=1) if is_too_large(result) else inputs.options
+            comparison = Comparison(impact, replace(inputs, options=options), self._results)
             marked = (comparison.marked(each) if each.rule in _CAPACITY_RULES else each for each in check(inputs))
             return list(map(own_violations_first, marked)), comparison
+        comparison = Comparison(impact, inputs, self._results, impact.retried | self._required_keys)
         # Any omitted violation might be a new one.
         results = check(replace(inputs, spared_nodes=comparison.reach.spared_nodes), max_findings=None)
         return [only_own_violations(comparison.marked(each)) for each in results], comparison
@@ -314,7 +318,9 @@ class Baseline(Struct, frozen=True, dict=True):
     def _unchanged_keys(self) -> set[WorkloadKey]:
         if self.base is not None:
             return unchanged_keys(self.base, self.release)
-        return deployed_keys(self.release, self.cluster.records.store) if self.only_new else set()
+        # In the other modes, even a deployed manifest adds or replaces pods.
+        keeps_pods = self.only_new and self.question.rollout == RolloutMode.ROLLING
+        return deployed_keys(self.release, self.cluster.records.store) if keeps_pods else set()
 
     @cached_property
     def _caveats_of_change(self) -> list[Caveat] | None:
@@ -345,7 +351,7 @@ class Baseline(Struct, frozen=True, dict=True):
         if self.base is None and self.release.raw_input is None and not self.question.changes:
             return None
         store = self.cluster.records.store
-        manifests = self.base or (live_revision(self.release, store) if self.only_new else ManifestSet())
+        manifests = self.base or live_revision(self.release, self._unchanged_keys, store)
         manifests = with_live_cron_jobs(manifests, self.release, store)
         with optional_check(self.observer, "the comparison with the state before the change"):
             changes = self._added_nodes if self.base is None else self._changes_for(manifests)
