@@ -220,6 +220,13 @@ def test_further_copy_of_a_deployed_workload_is_new(rollout, exit_code):
     assert result.exit_code == exit_code
 
 
+def test_doubt_about_the_input_counts_for_a_deployed_release():
+    live = WEB[0] | {"status": {"observedGeneration": 1}}
+
+    assert gate("--only-new", [*NODES, live], WEB[:1]).exit_code == 2
+    assert gate("--only-new", [*NODES, live, *WEB[1:]], WEB[:1]).exit_code == 0
+
+
 def test_only_new_needs_something_to_compare():
     result = gate(f"--only-new {SURVIVE}", UNTIDY, ())
 

@@ -154,6 +154,8 @@ class Baseline(Struct, frozen=True, dict=True):
             return is_same or _identity(caveat) in identities or (is_about_orders and not has_changes)
 
         def is_about_change(caveat: Caveat) -> bool:
+            if self.base is None and not _is_doubt_about_cluster(caveat) and caveat.code != "order-dependent":
+                return True  # the input is also the only evidence of what the release changes
             claims = {claim for claim in _claims(caveat) if claim[-1] not in unchanged}
             if not claims or not changed.isdisjoint(_keys(caveat)):
                 return bool(claims)
@@ -377,7 +379,7 @@ class Baseline(Struct, frozen=True, dict=True):
 
 
 def _is_doubt_about_cluster(caveat: Caveat) -> bool:
-    """Return whether a finding about losses or drains concerns what some objects do, and not a gap in the test."""
+    """Return whether a finding concerns what some objects do, and not a gap in the test."""
     if caveat.code == CONTROL_PLANE_LOST.id:
         return True
     return bool(_keys(caveat)) and caveat.code not in _GAPS_IN_TEST
