@@ -175,7 +175,9 @@ def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     if (impact := scenario.impact) is None:
         return []
     rows = [("other changes", format_names(impact.other_objects))] if impact.other_objects else []
-    if impact.skips_failures:
+    if impact.skips_failures and any(expectation.rule == "survives" for expectation in scenario.expectations):
+        rows.append((NOT_CHECKED, "Other failures and later rollouts, because of the size of the cluster"))
+    elif impact.skips_failures:
         rows.append((NOT_CHECKED, "Node and zone failures. On a cluster of this size, ask for them with --survive"))
     return rows
 

@@ -42,6 +42,8 @@ class LossChange(ReportObject, frozen=True):
     orders: Annotated[int, doc("The number of orders.")]
     failed_before: Annotated[int, doc("The orders in which a loss leaves pods unscheduled without the change.")]
     failed_after: Annotated[int, doc("The same with the change.")]
+    losses_before: Annotated[int, doc("The most losses that do so in one order without the change.")]
+    losses_after: Annotated[int, doc("The same with the change.")]
     resource: Annotated[str, doc("The resource whose shortage has grown. May be empty.")] = ""
     missing_before: Annotated[int, doc("What the pending pods request of it at worst: millicores or whole units.")] = 0
     missing_after: Annotated[int, doc("The same with the change.")] = 0
@@ -53,6 +55,9 @@ class LossChange(ReportObject, frozen=True):
             before, after = format_sums(self.resource, (self.missing_before, self.missing_after))
             unit = "pod slots" if self.resource == PODS else self.resource
             return [f"This change raises the shortage after the worst {loss} from {before} to {after} {unit}."]
+        if self.losses_after > self.losses_before > 0:
+            counts = f"from {self.losses_before} to {self.losses_after}"
+            return [f"This change raises the number of such losses that leave pods pending {counts}."]
         if self.failed_after > self.failed_before > 0:
             counts = f"{self.failed_after} of {self.orders} simulated runs, and in {self.failed_before} without it"
             return [f"With this change, the worst {loss} leaves pods pending in {counts}."]

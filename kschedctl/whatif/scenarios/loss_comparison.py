@@ -93,8 +93,14 @@ class ComparedPools(Struct, frozen=True, dict=True):
 
     def figures(self) -> LossChange:
         """Return how often a loss fails on each side, and the size of a shortage that has grown."""
-        names = sorted(pool.pool for pool in self.pools if pool.pool)
-        change = LossChange(names, len(self.after.failures), self.before.failed_count, self.after.failed_count)
+        change = LossChange(
+            pools=sorted(pool.pool for pool in self.pools if pool.pool),
+            orders=len(self.after.failures),
+            failed_before=self.before.failed_count,
+            failed_after=self.after.failed_count,
+            losses_before=max(map(len, self.before.failures)),
+            losses_after=max(map(len, self.after.failures)),
+        )
         sizes = [
             (harm.resource, max(self.before.worst(harm)), max(self.after.worst(harm)))
             for harm in self.worsened
