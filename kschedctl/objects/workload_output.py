@@ -21,7 +21,7 @@ _EVENT_PREFIX: Final = "Error: "
 """The kubelet puts this before such a message in an Event with the reason Failed."""
 _KUBELET_MESSAGE: Final = (
     r"(Err\w+|\w+(Error|BackOff|Failed)|InvalidImageName|RegistryUnavailable)$"
-    r"|[Bb]ack-off( \w+)?( restarting( failed container(=\S+ pod=\S+)?)?)?$"
+    r"|[Bb]ack-off( \w+)?( restarting( failed container(=\S+( pod=\S+)?)?)?)?$"
     r"|(secret|configmap)s? \S+ (not found|is forbidden)|couldn't find key |failed to sync \w+ cache"
     r"|container has runAsNonRoot |container's runAsUser |cannot find volume |failed to (prepare|create) subPath "
     r"|services have not yet been read|object \S+ not registered$"
@@ -50,6 +50,11 @@ _SYSTEM_ERROR: Final = (
     r"|failed to reserve container name|cannot load seccomp profile|apparmor profile not found|unable to find user"
     r"|unresolvable CDI devices|driver/library version mismatch|driver not loaded"
 )
+_ONLY_RUNTIME_WORDS: Final = (
+    r"(?:(?:Error|failed to create (?:containerd|shim) task|OCI runtime \w+ failed|runc create failed"
+    r"|unable to start container process|error during container init|exec): )+"
+)
+"""What earlier snapshots keep before a masked command. It quotes nothing, so they can be read unchanged."""
 
 
 def without_workload_output(reason: str, message: str) -> str:
@@ -58,6 +63,8 @@ def without_workload_output(reason: str, message: str) -> str:
         return message
     if reason in _HOOK_MESSAGES:
         return _HOOK_MESSAGES[reason]
+    if (words := re.match(_ONLY_RUNTIME_WORDS, message)) and message == words[0] + _only_system_error(message):
+        return message
     if output := re.search(_BEFORE_OUTPUT, message):
         message = f"{message[: output.end()]}***"
     if reason in _START_REASONS or (reason == "Failed" and message.startswith(_EVENT_PREFIX)):

@@ -8,6 +8,7 @@ import pytest
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.pod import ContainerStateWaiting
+from kschedctl.objects.workload_output import without_workload_output
 from tests.support import cli
 from tests.support import recorded_states as s
 from tests.support.input_files import write_list
@@ -129,3 +130,19 @@ def test_snapshot_masks_messages_as_published_reports_do(text):
 
     assert SECRET not in snapshot
     assert snapshot.count("***") == 4
+
+
+@pytest.mark.parametrize(
+    ("message", "is_kept"),
+    [
+        ("back-off 5m0s restarting failed container=main", True),
+        ("unable to start container process: exec: ***: permission denied", True),
+        ("OCI runtime create failed: runc create failed: exec: ***", True),
+        ("starting sub-container [run hunter2]: exec: ***: permission denied", False),
+        ("unable to start container process: exec: *** hunter2: permission denied", False),
+    ],
+)
+def test_stored_message_stays_unless_it_quotes_the_workload(message, is_kept):
+    cleaned = without_workload_output("CrashLoopBackOff", message)
+
+    assert (cleaned == message, "hunter2" in cleaned) == (is_kept, False)
