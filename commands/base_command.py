@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter, Parameter
 
 PROGRAM: Final = "kschedctl"
+_MAX_EXAMPLE_WIDTH = 80
 HELP_SETTINGS: Final = {"help_option_names": ["-h", "--help"]}
 _HELP_ALL: Final = "--help-all"
 _COMMON_FLAGS: Final = ("--cluster", "--context", "--namespace", "--filename", "--kustomize", "--output")
@@ -171,11 +172,14 @@ def _first_example(command: Command, ctx: Context) -> str:
 
 
 def _write_examples(examples: Sequence[str], ctx: Context, formatter: HelpFormatter) -> None:
-    """Write examples without wrapping, so that they can be pasted."""
+    """Write examples so that they can be pasted. A long one continues with its last option after a backslash."""
     if examples:
         with formatter.section("Examples"):
             for line in examples:
-                formatter.write(f"  {line.strip().replace(PROGRAM, ctx.find_root().command_path, 1)}\n")
+                example = f"  {line.strip().replace(PROGRAM, ctx.find_root().command_path, 1)}"
+                if len(example) > _MAX_EXAMPLE_WIDTH:
+                    example = " \\\n    --".join(example.rsplit(" --", 1))
+                formatter.write(f"{example}\n")
 
 
 def _help_heading(param: Parameter) -> str:

@@ -21,7 +21,7 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "plan": "--cluster --grow --shrink --right-size --replace-pool --catalogue --survive --output",
     "sweep": "--cluster --jobs --results --resume --backend --output",
     "gate": (
-        "--cluster --filename --namespace --survive --max-utilization --only-new --base --scale --strict-caveats "
+        "--cluster --filename --namespace --survive --max-utilization --only-new --base --strict-caveats "
         "--max-age --output --output-file"
     ),
     "render": "--output --base --repo --destination --release --namespace --values --offline",

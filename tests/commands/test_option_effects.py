@@ -394,6 +394,7 @@ CAPACITY_AND_PLAN = [
     blocks("--max-cost 0.5", PRICED),
     blocks("--survive nodes=1"),
     blocks("--max-utilization cpu=10%"),
+    unblocks("--only-new", "-c pinned.json --survive nodes=1"),
     unblocks("--except-pinned", "-c pinned.json --survive nodes=1"),
     Effect("--trials 1", exit_code, 0, 2, f"{PRICED} --survive nodes=1"),
     Effect("--shrink", field("kind"), "NodePlan", "Consolidation", question=""),

@@ -20,7 +20,7 @@ from kschedctl.whatif.risks.likelihood import RiskImpact
 from kschedctl.whatif.risks.shortage_sizes import ShortageSize
 
 _PRECISION: Final = 0.05
-"""The share of a shortage below which a loss of spare capacity cannot be told from another packing of the pods."""
+"""The share of a shortage below which a loss of spare capacity has no more effect than another packing of pods."""
 
 
 def is_known(impact: RiskImpact[BlockedWorkload], risks: ClusterRisks, baseline: Check | None) -> bool:
