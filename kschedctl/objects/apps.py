@@ -235,8 +235,9 @@ class JobSpec(KubeObject, frozen=True):
     backoff_limit_per_index: Int32 | None = None
     pod_failure_policy: PodFailurePolicy | None = None
     managed_by: str = ""
+    active_deadline_seconds: Int64 | None = None
 
-    unread_fields = "activeDeadlineSeconds maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
+    unread_fields = "maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
 
 
 class JobStatus(KubeObject, frozen=True):

@@ -167,19 +167,23 @@ class NodeSelector(KubeObject, frozen=True):
 
 
 class Condition(KubeObject, frozen=True):
-    """A condition of a status."""
+    """A condition of a status. It keeps a time only for lost readiness, so that healthy replicas share theirs."""
 
     type: str = ""
     status: str = ""
     reason: str = ""
     message: str = ""
     observed_generation: Int64 = 0
+    last_transition_time: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.type != "Ready" or self.status == "True" or self.reason in ("PodCompleted", "PodFailed"):
+            force_setattr(self, "last_transition_time", None)
 
 
 class TimedCondition(Condition, frozen=True):
-    """A condition with its times. Pods omit them, so that replicas can share their status."""
+    """A condition with all its times."""
 
-    last_transition_time: str | None = None
     last_update_time: str | None = None
     last_heartbeat_time: str | None = None
 

@@ -3,19 +3,23 @@
 from collections.abc import Sequence
 
 from msgspec import field
+from msgspec.structs import force_setattr
 
 from kschedctl.objects.meta import Int64, KubeObject, ResourceList, TimedCondition, TopLevel
-from kschedctl.objects.well_known import UNREACHABLE_TAINT
+from kschedctl.objects.well_known import CORDON_TAINT, UNREACHABLE_TAINT
 
 
 class Taint(KubeObject, frozen=True):
-    """A taint of a node."""
+    """A taint of a node. Only that of a cordon keeps its time, so that the same taint is equal on all nodes."""
 
     key: str = ""
     value: str = ""
     effect: str = ""
+    time_added: str | None = None
 
-    unread_fields = "timeAdded"
+    def __post_init__(self) -> None:
+        if self.time_added and self.key != CORDON_TAINT:
+            force_setattr(self, "time_added", None)
 
     def __str__(self) -> str:
         """Return the way kubectl prints it: `key=value:Effect`."""

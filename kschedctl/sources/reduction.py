@@ -196,6 +196,8 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
     ]
     others = [_reduce_pod_condition(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
+    if status.phase != "Running":  # its own age says the same, and replicas that start together share a template
+        others = [replace(condition, last_transition_time=None) for condition in others]
     return replace(status, conditions=(*others, *unscheduled))
 
 

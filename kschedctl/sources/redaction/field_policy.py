@@ -65,7 +65,7 @@ KEPT: Final = MappingProxyType(
     {
         m.ObjectMeta: ("creation_timestamp", "deletion_timestamp"),
         m.OwnerReference: ("api_version", "kind"),
-        m.Condition: ("type", "status", "reason"),
+        m.Condition: ("type", "status", "reason", "last_transition_time"),
         m.TimedCondition: (
             "type",
             "status",
@@ -92,7 +92,7 @@ KEPT: Final = MappingProxyType(
         extensions.CustomResourceVersion: ("name",),
         m.NodeSelectorRequirement: ("key", "operator"),
         m.LabelSelectorRequirement: ("key", "operator"),
-        n.Taint: ("key", "effect"),
+        n.Taint: ("key", "effect", "time_added"),
         pod_volumes.EmptyDirVolume: ("medium",),
         n.PodPreemptionPolicy: ("disable_resize_preemption",),
         n.NodeStatus: ("declared_features",),
