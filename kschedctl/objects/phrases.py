@@ -40,8 +40,10 @@ def change_phrase(before: object, after: object, separator: str = "to") -> str:
 
 
 def duration_phrase(seconds: float) -> str:
-    """Round a duration down to minutes, hours or days."""
+    """Round a duration down to seconds, minutes, hours or days."""
     minutes = int(seconds // 60)
+    if minutes < 1:
+        return f"{max(int(seconds), 0)} s"
     if minutes < 120:
         return f"{minutes} min"
     return f"{minutes // 60} h" if minutes < 48 * 60 else f"{minutes // (24 * 60):,} d"

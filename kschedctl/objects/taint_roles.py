@@ -47,3 +47,9 @@ def is_control_plane(node: Node) -> bool:
     if node.metadata.labels.get("kubernetes.io/role") == "master":  # kubectl still shows this older label as a role.
         return True
     return not CONTROL_PLANE_ROLES.isdisjoint([*node.metadata.labels, *(taint.key for taint in node.spec.taints)])
+
+
+def is_being_removed(node: Node) -> bool:
+    """Return whether a node is being deleted, or a controller has tainted it for removal. A cordon does not count."""
+    keys = (taint.key for taint in node.spec.taints if taint.is_hard and taint.key != CORDON_TAINT)
+    return node.metadata.deletion_timestamp is not None or any(map(is_removal_taint, keys))

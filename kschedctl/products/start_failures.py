@@ -10,6 +10,8 @@ _MOVE: Final = "Cordon the node, delete the pod so that it is recreated elsewher
 _ATTACHED_ELSEWHERE: Final = (
     "Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by)|VolumeInUse"
 )
+_THROTTLED_PULL: Final = "pull QPS exceeded|toomanyrequests|Too Many Requests|rate limit"
+"""The words of the kubelet's throttledImageService, and a registry's TOOMANYREQUESTS or HTTP status 429."""
 _ATTACHMENTS: Final = "kubectl get volumeattachments"
 _PODS_ON_NODE: Final = "kubectl get pods -A --field-selector spec.nodeName={node}"
 
@@ -117,6 +119,12 @@ def start_failure_of(reason: str, message: str) -> StartFailure | None:
 def is_attached_elsewhere(reason: str, message: str) -> bool:
     """Return whether a record can mean that another node has the volume. A redacted one has no message."""
     return reason == "FailedAttachVolume" and (not message or bool(re.search(_ATTACHED_ELSEWHERE, message)))
+
+
+def is_throttled_pull(reason: str, message: str) -> bool:
+    """Return whether an image pull has failed only on a rate limit, so that the kubelet's next attempt may work."""
+    is_pull = reason in ("ErrImagePull", "ImagePullBackOff")
+    return is_pull and bool(re.search(_THROTTLED_PULL, message, re.IGNORECASE))
 
 
 def named_volume_users(message: str) -> list[str]:

@@ -16,6 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.simulation.records import SLOW_GRACE, Record, Records, pvc_names
 from kschedctl.simulation.start_wording import start_wording
+from kschedctl.simulation.young_symptoms import unready_since, young_symptom
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.readiness import is_ready, revision_of
 from kschedctl.workloads.stateful_set import creates_in_order
@@ -25,17 +26,24 @@ _BEFORE_CONTAINERS: Final = ("ContainerCreating", "Pending")
 
 
 def slow_pod_wording(records: Records, pod: Pod) -> Wording | None:
-    """Word a pod on a working node that is not ready, although it is no longer young. Return None for any other."""
+    """Word a pod on a working node that is no longer young and not ready, or whose pull is throttled for now."""
     node = records.store.find(Node, pod.spec.node_name)
     if not pod.spec.node_name or is_ready(pod) or pod.is_terminating or (node is not None and node.is_down):
         return None
     if (record := records.slow_start(pod)) is not None:
         return unstarted_wording(records, pod, record)
+    symptom = young_symptom(records, pod)
+    if symptom and (record := records.start_failure(pod)):
+        evidence = quotation("The kubelet reports", record.text)
+        advice = "Wait two minutes for the kubelet's next attempts, and run this again"
+        return Wording(f"pod {pod.name} {symptom.predicate}", evidence, advice, (describe_command(*key_of(pod)),))
     age = records.age(pod.status.start_time or pod.metadata.creation_timestamp) or 0
     # A pod that runs to completion is not ready once its first container has finished.
     if pod.status.phase != "Running" or age <= SLOW_GRACE or pod.spec.restart_policy in ("Never", "OnFailure"):
         return None
     reason = f"pod {pod.name} started {duration_phrase(age)} ago, and is not ready"
+    if (unready_for := symptom.age if symptom else records.age(unready_since(pod))) is not None:
+        reason = f"pod {pod.name} has not been ready for {duration_phrase(unready_for)}"
     wording = replace(unready_pod_wording(records, pod), reason=reason)
     if _holds_back_all_peers(records, pod):
         order = "With podManagementPolicy: OrderedReady, the other replicas wait for it."

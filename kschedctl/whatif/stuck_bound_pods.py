@@ -17,6 +17,7 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.young_symptoms import young_symptom
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
 from kschedctl.whatif.missing_pods import Shortfall, desired_count, missing_count
 from kschedctl.whatif.shortfall_wording import (
@@ -67,6 +68,8 @@ def bound_pod_shortfall(records: Records, start_rule: StartRule, pod: Pod) -> Sh
         if is_daemon_set_pod(pod):  # Nodes that join or leave have such pods, and no other node needs them.
             return None
         return Shortfall(workload, _down_node_reason(records, pod, down_node), 1, (pod,))
+    if young_symptom(records, pod):
+        return None
     if not down_node and (outdated := stuck_revision(records, pod, record)):
         return Shortfall(workload, outdated, 1, (pod,), record)
     if (obstacle := start_rule.obstacle(pod)) is None:

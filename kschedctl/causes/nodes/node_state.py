@@ -1,4 +1,4 @@
-"""Read from a node's conditions and taints whether the node is faulty, still starting, or about to be removed.
+"""Read from a node's conditions and taints what is wrong with it.
 
 For example, DiskPressure=True becomes "it is low on disk space", with the advice to free disk space on the node.
 """
@@ -10,12 +10,10 @@ from typing import Final
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import as_sentence, duration_phrase
-from kschedctl.objects.taint_roles import is_removal_taint
-from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.handwritten import TAINT_BY_CONDITION
-from kschedctl.simulation.records import SILENT_GRACE, Record, Records
-from kschedctl.workloads.controllers import is_recreated
+from kschedctl.simulation.records import Record, Records
 
 FAULT_REPAIRS: Final = {
     "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
@@ -40,23 +38,6 @@ _FAULT_REASONS: Final = {
     "node.kubernetes.io/pid-pressure": "it is low on process IDs",
     "node.kubernetes.io/network-unavailable": "its network is unavailable",
 }
-
-
-def is_being_removed(node: Node) -> bool:
-    """Return whether a node is being deleted, or a controller has tainted it for removal. A cordon does not count."""
-    keys = (taint.key for taint in node.spec.taints if taint.is_hard and taint.key != CORDON_TAINT)
-    return node.metadata.deletion_timestamp is not None or any(map(is_removal_taint, keys))
-
-
-def is_starting(node: Node, records: Records) -> bool:
-    """Return whether a node's fault may only mean that the node is new and its agents do not run yet."""
-    age = records.age(node.metadata.creation_timestamp)
-    if not records.time.is_known or age is None or age > SILENT_GRACE:
-        return False
-    if any(taint.key == UNREACHABLE_TAINT or taint.key.endswith("-pressure") for taint in node.spec.taints):
-        return False
-    # A node that has received a workload's pod was ready before.
-    return not any(map(is_recreated, records.store.pods_on([node.name])))
 
 
 def node_fault(node: Node, records: Records) -> Wording | None:

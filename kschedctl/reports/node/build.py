@@ -7,9 +7,10 @@ from collections import Counter
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
-from kschedctl.causes.nodes.node_state import is_being_removed, is_starting, node_fault
+from kschedctl.causes.nodes.node_state import node_fault
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.taint_roles import is_being_removed
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.sentences import leading_nodes
@@ -23,6 +24,7 @@ from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.records import Records
+from kschedctl.simulation.young_symptoms import is_starting
 from kschedctl.whatif.down_nodes import shared_outage
 from kschedctl.workloads.workload import key_of
 
