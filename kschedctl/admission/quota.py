@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any, Final
@@ -30,6 +31,7 @@ _LIMITS_PREFIX: Final = "limits."
 _LIMIT_ENTRIES: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
 """Other resources cannot be overcommitted, so only their requests count."""
 _REQUESTS_PREFIX: Final = "requests."
+_QUOTA_AMOUNTS: Final = r"exceeded quota: \S+, requested: (\S+), used: (\S+), limited: (\S+)$"
 
 
 class QuotaShortage(Struct, frozen=True):
@@ -146,6 +148,12 @@ def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[
                 break
 
 
+def is_pod_entry(entry_name: str) -> bool:
+    """Return whether a quota entry counts pods or their resources, and not other objects."""
+    is_prefixed = entry_name.startswith((_REQUESTS_PREFIX, HUGEPAGES_PREFIX)) and entry_name != "requests.storage"
+    return is_prefixed or entry_name in (*_POD_COUNT_ENTRIES, *_LIMIT_ENTRIES, *_UNPREFIXED_ENTRIES)
+
+
 def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
     """Return a pod's usage of one quota entry, or zero if the entry is about other objects."""
     if entry_name in _POD_COUNT_ENTRIES:
@@ -189,3 +197,26 @@ def first_exceeded_entry(
         if requested != ZERO and used + requested > parse_quantity(raw_quantity):
             return QuotaShortage(entry_name, parse_quantity(raw_quantity), used, requested)
     return None
+
+
+def recorded_shortages(message: str) -> tuple[QuotaShortage, ...]:
+    """Return the quota limits that a refused pod exceeds, or nothing if the message is cut off or unrelated."""
+    match = re.search(_QUOTA_AMOUNTS, message)
+    if match is None:
+        return ()
+    try:
+        requested, used, hard = map(_parse_amounts, match.groups())
+    except ValueError:
+        return ()
+    if not requested.keys() == used.keys() == hard.keys():
+        return ()
+    return tuple(QuotaShortage(resource, hard[resource], used[resource], requested[resource]) for resource in hard)
+
+
+def _parse_amounts(text: str) -> dict[str, Quantity]:
+    """Parse a list such as `cpu=2,memory=1Gi`. Raise ValueError if an amount is not a quantity."""
+    amounts = {}
+    for entry in text.split(","):
+        resource, _, amount = entry.partition("=")
+        amounts[resource] = parse_quantity(amount)
+    return amounts

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.sources.snapshot import Header
+    from kschedctl.workloads import WorkloadKey
 else:  # help() evaluates field annotations, and the readers are slow to import
     InstanceTypeFile = NodeGroupFile = object
 
@@ -25,16 +26,22 @@ class LoadedCluster:
     """The cluster before any change, and values derived from it. All simulations of a cluster share one.
 
     A pool can still launch a type of node after the last such node has failed, so templates come from here.
+
+    Attributes:
+        unfinished: The workloads that are in a rollout or being scaled. Every simulation lets them go on.
     """
 
-    def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
+    def __init__(
+        self, objects: Sequence[TopLevel], headers: Sequence[Header] = (), unfinished: Sequence[WorkloadKey] = ()
+    ) -> None:
         self.objects = objects
         self.headers = headers
+        self.unfinished = unfinished
         self._derived_cache: dict[Hashable, Any] = {}
 
-    def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel], Sequence[Header]]]:
+    def __reduce__(self) -> tuple[type[LoadedCluster], tuple[object, ...]]:
         """Pickle without the derived values."""
-        return LoadedCluster, (self.objects, self.headers)
+        return LoadedCluster, (self.objects, self.headers, self.unfinished)
 
     def cached(self, cache_key: Hashable, build_value: Callable[[], T]) -> T:
         """Build a value once. It may depend on `objects`, the instance types and the node groups."""

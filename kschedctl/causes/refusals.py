@@ -13,9 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.admission.quota import QuotaShortage
 from kschedctl.apiserver.plugins.pod_security import host_access_step
-from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
@@ -33,7 +31,7 @@ _MESSAGE_PATTERNS: Final = (
     (" (?:usage|request ratio) per ", "limit-range-rejected", ""),
 )
 """Each row has a pattern for a message of kube-apiserver 1.34, the rule, and the kind of object that is named."""
-_QUOTA_AMOUNTS: Final = r"exceeded quota: \S+, requested: (\S+), used: (\S+), limited: (\S+)$"
+
 _HOST_ACCESS: Final = r'(?:hostPath volumes|host namespaces|hostPort|privileged) \(|volume type "hostPath"'
 
 
@@ -77,26 +75,3 @@ def _with_unset_resources(reason: BlockReason, message: str) -> BlockReason:
     containers = tuple(dict.fromkeys(container_names))
     unset_in = " and ".join(f"container {name}" for name in containers)
     return replace(reason, unset_fields=tuple(fields), unset_in=unset_in, unset_containers=containers)
-
-
-def recorded_shortages(message: str) -> tuple[QuotaShortage, ...]:
-    """Return the quota limits that a refused pod exceeds, or nothing if the message is cut off or unrelated."""
-    match = re.search(_QUOTA_AMOUNTS, message)
-    if match is None:
-        return ()
-    try:
-        requested, used, hard = map(_parse_amounts, match.groups())
-    except ValueError:
-        return ()
-    if not requested.keys() == used.keys() == hard.keys():
-        return ()
-    return tuple(QuotaShortage(resource, hard[resource], used[resource], requested[resource]) for resource in hard)
-
-
-def _parse_amounts(text: str) -> dict[str, Quantity]:
-    """Parse a list such as `cpu=2,memory=1Gi`. Raise ValueError if an amount is not a quantity."""
-    amounts = {}
-    for entry in text.split(","):
-        resource, _, amount = entry.partition("=")
-        amounts[resource] = parse_quantity(amount)
-    return amounts

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Final
 
+from kschedctl.admission.quota import recorded_shortages
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
@@ -46,8 +47,7 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
 
     `refusals` are the message and pod count of each workload in the namespace that lacks pods, including this one.
     """
-    from kschedctl.causes.refusals import recorded_shortages  # only a failure needs these
-    from kschedctl.causes.stages.quota import for_pods
+    from kschedctl.causes.stages.quota import for_pods  # only a failure needs it
 
     if (quota := _EXCEEDED_QUOTA.search(message)) is None:
         return []

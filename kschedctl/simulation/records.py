@@ -13,13 +13,16 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.quota import recorded_shortages
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.events import CHANGING_OWNERSHIP, PULLING, CoreEvent, is_vague
 from kschedctl.objects.meta import TimedCondition, TopLevel
 from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import STARTING_REASONS as STARTING_REASONS
 from kschedctl.objects.pod import ContainerStatus, Pod
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
@@ -29,7 +32,7 @@ from kschedctl.sources.evidence import bounded
 from kschedctl.sources.input_time import InputTime, input_time
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.snapshot import Header
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count
 from kschedctl.workloads.readiness import Revision, is_ready, revision_of
 from kschedctl.workloads.replica_sets import replica_set_error
 from kschedctl.workloads.workload import is_status_outdated, key_of
@@ -122,6 +125,11 @@ class Records:
         """When the cluster was read."""
         return input_time(self.objects, self._headers)
 
+    @property
+    def is_snapshot(self) -> bool:
+        """Whether kschedctl has read the cluster itself, and so knows what the input lacks."""
+        return any(header.taken_at for header in self._headers)
+
     @cached_property
     def confirmed_time(self) -> float:
         """A time that the cluster's own clocks had reached when it was read, or 0."""
@@ -186,6 +194,25 @@ class Records:
 
     def refusal(self, controller: Workload) -> Record | None:
         """Return why a controller's last attempt to create a pod failed. The caller checks that pods are missing."""
+        record = self._last_refusal(controller)
+        return None if record is None or self._is_quota_freed(controller, record) else record
+
+    def _is_quota_freed(self, controller: Workload, refusal: Record) -> bool:
+        """Return whether a quota's usage has since fallen by enough for all missing pods, at their recorded size."""
+        name = refusal.message.partition("exceeded quota: ")[2].partition(",")[0]
+        quota = self.store.find(ResourceQuota, name, controller.namespace)
+        shortages = recorded_shortages(refusal.message)
+        if quota is None or not shortages or any(shortage.name not in quota.status.used for shortage in shortages):
+            return False
+        active_count = sum(not pod.is_terminating for pod in self.store.pods_of(controller))
+        missing_count = max((replica_count(controller) or 0) - active_count, 1)
+        return all(
+            parse_quantity(quota.status.used[shortage.name]).nano + missing_count * shortage.requested.nano
+            <= min(shortage.hard, parse_quantity(quota.spec.hard.get(shortage.name, "0"))).nano
+            for shortage in shortages
+        )
+
+    def _last_refusal(self, controller: Workload) -> Record | None:
         owner = self.owner(controller)
         if owner is not None and is_status_outdated(owner):
             return None

@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
@@ -392,7 +393,8 @@ def build_api_state(
     first_phase, *later_phases = in_phases(later_changes, api_state) if runs_in_phases else [in_order(later_changes)]
     retrying_session = session if spec.retries_refused or not spec.ignore_pending else None
     _start_phase(first_phase, retrying_session, api_state)
-    for workload in filter(None, map(api_state.ownership.workload, spec.resumed)):
+    resumed = (*spec.resumed, *(session.autoscaling.loaded.unfinished if session else ()))
+    for workload in filter(None, map(api_state.ownership.workload, resumed)):
         resume_controller(api_state, workload)
     check_claims_unused(api_state)
     api_state.later_phases = [partial(_start_phase, phase, retrying_session) for phase in later_phases]
@@ -412,18 +414,21 @@ def _start_phase(changes: Sequence[Change], session: Session | None, api_state: 
 
 
 def _retry_refused_workloads(api_state: ApiState, session: Session) -> None:
-    """Let controllers try again to create the pods that they lack, if an object that admission reads has changed."""
+    """Let controllers try again to create the pods that they lack, if admission has changed or quota is freed."""
     changed_keys = {
         WorkloadKey(kind_name, *key)
         for (kind, key), old_object in api_state.watch.objects.items()
         if (kind_name := kind.__name__) in _ADMISSION_KINDS
         and not has_same_settings(old_object, api_state.find(kind, key[1], key[0]))
     }
-    if not changed_keys:
+    freed = {pod.namespace for pod in api_state.stopped_pods.values() if pod.metadata.controller is None}
+    freed.update(pod.namespace for pod, _ in api_state.removed_pods)
+    freed.intersection_update(quota.namespace for quota in api_state.all(ResourceQuota))
+    if not (changed_keys or freed):
         return
     from kschedctl.whatif.shortfalls import refused_workloads
 
-    namespaces = {key.name if key.kind == "Namespace" else key.namespace for key in changed_keys}
+    namespaces = freed.union(key.name if key.kind == "Namespace" else key.namespace for key in changed_keys)
     changes_policy = any(key.kind in _POLICY_KINDS for key in changed_keys)
 
     def concerns(workload: Workload) -> bool:

@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Self
 from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REPLICA_SET_COUNT
-from kschedctl.admission.quota import QuotaShortage
+from kschedctl.admission.quota import QuotaShortage, recorded_shortages
 from kschedctl.admission.refusal_wording import overhead_evidence, quota_shortage_text
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.causes.base import BlockedWorkload, Remark
-from kschedctl.causes.refusals import recorded_shortages
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.default_limits import explicit_limit_advice
 from kschedctl.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak, quota_demand

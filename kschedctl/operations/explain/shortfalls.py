@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.admission.quota import recorded_shortages
 from kschedctl.advice.best_effort import best_effort, candidate_errors, fix_errors
 from kschedctl.causes.base import BlockedWorkload, key_of_named, named
-from kschedctl.causes.refusals import recorded_shortages, with_recorded_rule
+from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.waits import waiting_finding

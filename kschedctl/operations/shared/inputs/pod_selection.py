@@ -48,6 +48,8 @@ from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_me
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.candidates import (
@@ -60,6 +62,7 @@ from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate, resolve_reference
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 
 if TYPE_CHECKING:
@@ -375,12 +378,18 @@ def request_for_existing(
 ) -> PodEvaluationRequest:
     """Select a pod in the cluster, or one more replica of a workload.
 
+    If the changes let a workload create all the pods that were refused, the question is about those.
+
     Raises:
         UsageError: The object was not found, or would create no pod.
     """
     pod_or_workload = find_candidate(cluster.session, kind, name, namespace)
     if isinstance(pod_or_workload, PodRecord):
         return PodEvaluationRequest(cluster, pod_or_workload, cluster.place)
+    if cluster.changes and (created := _pod_after_refusal(cluster, pod_or_workload)):
+        pending = replacement_pod(created)
+        cluster = cluster.with_objects([pending if obj is created else obj for obj in cluster.objects])
+        return request_for_existing(cluster, created.name, created.namespace)
     pod_candidates = build_candidates([(pod_or_workload, cluster.place)], cluster.objects, is_additional=True)
     updated_cluster = cluster.with_release(pod_candidates.apply_to_cluster(cluster.objects), ManifestSet())
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
@@ -401,6 +410,18 @@ def request_for_existing(
         caveats=caveats,
         base_cluster=cluster,
     )
+
+
+def _pod_after_refusal(cluster: Cluster, workload: Workload) -> Pod | None:
+    """Return a pod that was refused in the input, if the changes have given the workload all its pods."""
+    before = loaded_records(cluster.session.autoscaling.loaded)
+    if not any(map(before.refusal, (workload, *before.store.replica_sets_of(workload)))):
+        return None
+    pods = cluster.records.store.pods_of(workload)
+    new_pods = [pod for pod in pods if before.store.pod((pod.namespace, pod.name)) is None]
+    if not new_pods or len(pods) < (replica_count(workload) or 0):
+        return None
+    return new_pods[0] if all(pod.spec.node_name and is_ready(pod) for pod in pods) else None
 
 
 def request_for_reference(cluster: Cluster, reference: str, namespace: str | None) -> PodEvaluationRequest:
