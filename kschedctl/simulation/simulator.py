@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.errors import EndlessError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.scheduler.cache.start_times import parse_start_time
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import autoscaler_updates, reconfigure_autoscaler
@@ -316,13 +316,14 @@ class Simulator:
 
 
 def _arrival_order(tracked_pod: TrackedPod) -> tuple[int, int, str]:
-    """Order DaemonSet pods of new nodes first, then replacement and pending pods by age, then new pods.
+    """Order DaemonSet pods of new nodes first, then pending pods by age, then replacements, then new pods.
 
-    The replacements for old pods of a rollout that was applied before their eviction come last.
+    A pod without a creation time was simulated, and so is the youngest. The replacements for old pods of a rollout
+    that was applied before their eviction come last.
     """
     if tracked_pod.follows_rollout:
-        return 3, 0, ""
+        return 4, 0, ""
     if tracked_pod.origin in (PodOrigin.DAEMON, PodOrigin.NEW):
-        return 0 if tracked_pod.origin is PodOrigin.DAEMON else 2, 0, ""
+        return 0 if tracked_pod.origin is PodOrigin.DAEMON else 3, 0, ""
     creation_time = parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
-    return 1, -1 if creation_time == NO_START_TIME else creation_time, tracked_pod.name
+    return 1 if tracked_pod.was_pending else 2, creation_time, tracked_pod.name

@@ -20,7 +20,8 @@ from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Patch, Pri
 from kschedctl.whatif.changes.manifest_edits import manifest_edits, without_manifest_targets
 from kschedctl.whatif.changes.object_changes import DefinitionPatch, cluster_changes, manifest_index, with_patches
 from kschedctl.whatif.changes.targets import object_exists
-from kschedctl.whatif.simulate import SimulationResult, start_simulator
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.whatif.waiting_pods import KeepPlaces
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 
@@ -106,8 +107,12 @@ def with_changes_applied(
         manifests=applied_objects, changes=cluster_changes(release.objects, _live_changes(changes, manifests, cluster))
     )
     simulator = start_simulator(cluster.session, prepared.scheduling, spec, pending=False)
+    places = _places_of_waiting_pods(prepared, spec) if simulator.api_state.stopped_pods else KeepPlaces({})
+    if places.nodes:
+        keeping_spec = replace(spec, changes=[places, *spec.changes])
+        simulator = start_simulator(cluster.session, prepared.scheduling, keeping_spec, pending=False)
     simulator.settle()
-    settled_objects = simulator.objects()
+    settled_objects = places.undone_in(simulator.objects())
     result = SimulationResult(simulator, spec, cluster.session)
     # If the release has pods, their own reports have the findings about it.
     checked_release = prepared.release if release.objects and not release.pods_and_workloads else None
@@ -139,6 +144,17 @@ def with_changes_applied(
     new_session.admission_inputs = changed_cluster.admission_inputs
     changed_cluster.__dict__["session"] = new_session
     return changed_cluster
+
+
+def _places_of_waiting_pods(prepared: PreparedSimulation, spec: SimulationSpec) -> KeepPlaces:
+    """Return the capacity that pending pods take before the replacements of the pods that the changes stop."""
+    session = prepared.cluster.session
+    if not (waiting := {(record.namespace, record.name) for record in session.pending()}):
+        return KeepPlaces({})
+    options = replace(prepared.scheduling, preemption=False)
+    trial = start_simulator(session.with_autoscaling(None), options, spec)
+    trial.settle()
+    return KeepPlaces.after(trial, waiting)
 
 
 def _live_changes(changes: Sequence[Change], manifests: Sequence[TopLevel], cluster: Cluster) -> list[Change]:
