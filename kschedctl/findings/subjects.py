@@ -555,7 +555,12 @@ class Disruptions(Subject, frozen=True):
         nodes = api_state.nodes if self.survival.is_required else self.drained_nodes
         rows = (cluster.nodes.row_of[node.name] for node in nodes)
         bound_pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
-        pods = [record for record in bound_pods if not (record.pod.is_terminating or is_static_pod(record.pod))]
+        ending = {each.name for each in api_state.all(Namespace) if each.metadata.deletion_timestamp}
+        pods = [
+            record
+            for record in bound_pods
+            if not (record.pod.is_terminating or is_static_pod(record.pod) or record.namespace in ending)
+        ]
         if self.restarted is None:
             return pods
         return [

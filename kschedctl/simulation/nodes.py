@@ -283,7 +283,7 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
             if pod.spec.node_name or pinned_node(pod) in node_names:
                 world.delete_pod(pod)
         elif pod.spec.node_name:
-            world.evict_pod(pod)
+            _lose_pod(world, pod, ShutdownMode.IMMEDIATE)
     for node in nodes:
         world.drop(node)
     world.remember_removed_nodes(nodes)
@@ -309,7 +309,14 @@ def evict_intolerant_pods(api_state: ApiState, nodes: Collection[str], taint: Ta
     """
     for pod in api_state.pods_on(nodes):
         if not (tolerates_forever(pod.spec, taint) or is_daemon_set_pod(pod) or is_static_pod(pod)):
-            api_state.evict_pod(pod, shutdown)
+            _lose_pod(api_state, pod, shutdown)
+
+
+def _lose_pod(api_state: ApiState, pod: Pod, shutdown: ShutdownMode) -> None:
+    if api_state.is_namespace_terminating(pod.namespace):  # its controller is being deleted too
+        api_state.delete_pod(pod, shutdown)
+    else:
+        api_state.evict_pod(pod, shutdown)
 
 
 def tolerates_forever(spec: PodSpec, taint: Taint) -> bool:

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 from msgspec import Struct, field
 
 from kschedctl.objects.apps import Job, ReplicaSet
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -117,6 +118,11 @@ class Store:
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return an object, or None."""
         return (self._all_pods() if kind is Pod else self._objects_by_kind[kind]).get((namespace, name))  # type: ignore[return-value]
+
+    def is_namespace_terminating(self, name: str) -> bool:
+        """Return whether a namespace is being deleted, with everything in it."""
+        namespace = self.find(Namespace, name)
+        return namespace is not None and namespace.metadata.deletion_timestamp is not None
 
     def pod(self, key: Key) -> Pod | None:
         """Return a pod that the simulation has created or touched, without calling `lazy_pods`."""

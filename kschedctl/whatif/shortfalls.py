@@ -160,7 +160,7 @@ def model_refusal(records: Records, session: Session, controller: Workload) -> B
 def refused_workloads(records: Records, session: Session, concerns: Callable[[Workload], bool]) -> Iterator[Workload]:
     """Yield the workloads whose pods the API server refuses now. A Deployment stands for its ReplicaSets."""
     for controller in filter(concerns, records.workloads):
-        if controller.metadata.deletion_timestamp:
+        if controller.metadata.deletion_timestamp or records.store.is_namespace_terminating(controller.namespace):
             continue
         if records.replica_set_refusal(controller):
             yield controller
@@ -199,7 +199,8 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
 def _controller_shortfalls(
     records: Records, session: Session, controller: Workload, stuck_pods: set[str], is_named: bool
 ) -> Iterator[Shortfall]:
-    if controller.metadata.deletion_timestamp:
+    is_ending = records.store.is_namespace_terminating(controller.namespace) and not is_named
+    if controller.metadata.deletion_timestamp or is_ending:
         return
     if (refusal := records.replica_set_refusal(controller)) is not None and refusal.message:
         yield _refused(root_key(records, controller), refusal)
