@@ -15,7 +15,8 @@ from kschedctl.errors import KschedError, UsageError
 from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
 from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
-from kschedctl.findings.finding import Finding, unknown_if
+from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
+from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.findings.wording import titles_of
 from kschedctl.objects.grouping import group_pairs
@@ -68,6 +69,7 @@ _GAPS_IN_TEST: Final = (
     "kind-not-stored",
     "nodes-without-zone",
     "not-judged",
+    "under-way",
 )
 """The unknowns about the input or the options. They weaken the result of both sides, so neither excuses the other."""
 _CAUSED_BY_DRIFT: Final = ("apply-conflict",)
@@ -177,8 +179,8 @@ class Baseline(Struct, frozen=True, dict=True):
             if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._required_keys & _keys(caveat)):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
-            is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
-            return is_in_base(caveat) and (is_failure or not is_about_change(caveat))
+            fails_later = caveat.code == "later-pods-pending" and _identity(caveat) in identities
+            return is_in_base(caveat) and (_is_failure(caveat) or fails_later or not is_about_change(caveat))
 
         return list(filter(is_excused, caveats))
 
@@ -388,7 +390,7 @@ def _is_doubt_about_cluster(caveat: Caveat) -> bool:
 def _failing(results: Sequence[ExpectationResult], excused: Sequence[Caveat]) -> set[WorkloadKey | None]:
     """Return the workloads that lack pods for a reason that was excused."""
     violations = (violation for result in results if result.rule == "schedulable" for violation in result.excused)
-    caveats = (caveat for caveat in excused if caveat.blocks or caveat.code == "workload-unfinished")
+    caveats = (caveat for caveat in excused if _is_failure(caveat) or caveat.code == "workload-unfinished")
     return {violation.workload for violation in violations}.union(*map(_keys, caveats))
 
 
@@ -401,7 +403,13 @@ def _keys(caveat: Caveat) -> set[WorkloadKey]:
 
 def _claims(*caveats: Caveat) -> set[tuple[str, str, WorkloadKey | None]]:
     """Split findings into what they say about each object."""
-    return {(caveat.code, caveat.weight, key) for caveat in caveats for key in _keys(caveat) or [None]}
+    claims = ((caveat, Weight.BLOCKER.value if _is_failure(caveat) else caveat.weight) for caveat in caveats)
+    return {(caveat.code, weight, key) for caveat, weight in claims for key in _keys(caveat) or [None]}
+
+
+def _is_failure(caveat: Caveat) -> bool:
+    """Return whether a finding is a failure. That of a running pod is one, even if a release may repair it."""
+    return caveat.blocks or caveat.code == RECORDED_START_FAILURE.id
 
 
 def _identity(caveat: Caveat) -> object:
