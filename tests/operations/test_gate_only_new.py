@@ -4,6 +4,7 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support import recorded_states as s
 from tests.support.cases import cron_job, labeled, patched, web
 from tests.support.check_clusters import app, running
 
@@ -104,6 +105,17 @@ def test_blocker_of_another_team_is_excusable(compared):
 
     assert gate(f"--no-fixes {SURVIVE}", cluster, [web(3, **GENERAL)]).report["scenarios"][0]["excusable"]
     assert compared(SURVIVE, cluster, [web(3, **GENERAL)]).exit_code == 0
+
+
+@pytest.mark.parametrize(("replicas", "passes"), [(1, True), (2, False)], ids=["unchanged", "scaled"])
+def test_configuration_in_the_release_does_not_make_an_old_crash_new(compared, replicas, passes):
+    live, replica_set = s.deployment("chat")
+    crashing = s.pod("chat-1", replica_set, waiting="CrashLoopBackOff", phase="Running")
+    settings = m.manifest("v1", "ConfigMap", "settings", "shop", data={"level": "info"})
+    cluster = [*NODES, *WEB, live, replica_set, crashing, settings]
+    release = [web(2, image="app:2", **GENERAL), patched(live, spec={"replicas": replicas}), settings]
+
+    assert compared("", cluster, release).passed == passes
 
 
 def test_pass_does_not_claim_the_losses_that_it_left_out(compared):
@@ -333,6 +345,16 @@ def test_largest_size_stands_beside_the_nodes(options, release, path, value):
     assert [step["kind"] for step in nodes["steps"]] == ["new-node"]
     assert size["changes"][0]["patch"] == [{"op": "replace", "path": path, "value": value}]
     assert (nodes["proof"], size["proof"]) == ("passes", "passes")
+
+
+def test_largest_size_lowers_the_autoscaler_too():
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    bounds = {"scaleTargetRef": target, "minReplicas": 14, "maxReplicas": 14}
+    autoscaler = m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", "shop", spec=bounds)
+    _, size, *_ = gate(f"--only-new {LIMIT}", UNTIDY, [web(14, **GENERAL), autoscaler]).report["fixes"]
+
+    edits = {operation["path"]: operation["value"] for change in size["changes"] for operation in change["patch"]}
+    assert (edits, size["proof"]) == ({"/spec/replicas": 12, "/spec/minReplicas": 12}, "passes")
 
 
 def test_worse_loss_has_the_figures_of_both_sides(compared):

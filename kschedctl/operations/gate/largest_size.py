@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
@@ -42,7 +43,10 @@ _PODS_IN_ALL_RUNS: Final = 8_000
 
 
 class _RaisedField(Struct, frozen=True):
-    """A count, or a request of a `resource`, that a manifest raises from `before` to `after`."""
+    """A count, or a request of a `resource`, that a manifest raises from `before` to `after`.
+
+    The `floor` of a replica count is the minReplicas of its autoscaler, if that is raised too.
+    """
 
     owner: WorkloadKey
     path: str
@@ -50,6 +54,7 @@ class _RaisedField(Struct, frozen=True):
     before: int
     after: int
     resource: str = ""
+    floor: _RaisedField | None = None
 
     @property
     def amounts(self) -> Sequence[int]:
@@ -64,26 +69,30 @@ class _RaisedField(Struct, frozen=True):
             return str(amount) if amount % _MEBIBYTE else f"{amount // _MEBIBYTE}Mi"
         return amount
 
-    def patch(self, amount: int) -> JsonPatch:
+    def patches(self, amount: int) -> tuple[JsonPatch, ...]:
         operation = {"op": "replace", "path": self.path, "value": self.value(amount)}
-        return JsonPatch(Reference(*self.owner).path, (operation,))
+        patch = JsonPatch(Reference(*self.owner).path, (operation,))
+        return (patch, *self.floor.patches(amount)) if self.floor and self.floor.after > amount else (patch,)
 
-    def step(self, amount: int, release: ManifestSet, *, is_largest: bool) -> ChangeStep:
-        text = f"Set {self.title} of {self.owner.full_name} to {self.value(amount)}"
-        # An alternative is shown without its edit, so the text has the line.
+    def place(self, release: ManifestSet) -> str:
+        """Return words that name its line. An alternative is shown without its edit, so its text needs them."""
         field_path = tuple(int(part) if part.isdecimal() else part for part in self.path.split("/")[1:])
         place = release.locate_field(self.owner, field_path)
         if place and place.file and place.line and not place.file.startswith(KUSTOMIZE_PREFIX):
-            text += f" in {place.file}:{place.line}"
+            return f" in {place.file}:{place.line}"
+        return ""
+
+    def step(self, amount: int, release: ManifestSet, *, is_largest: bool) -> ChangeStep:
+        text = f"Set {self.title} of {self.owner.full_name} to {self.value(amount)}{self.place(release)}"
+        if self.floor and self.floor.after > amount:
+            text += f", and likewise its autoscaler's minReplicas{self.floor.place(release)}"
         if is_largest:
             text += ", as before, because no increase passes" if amount == self.before else ", the most that passes"
         if not self.resource:
-            return ChangeStep(
-                FixKind.UNDO, text, (self.patch(amount),), consequence="Check that this serves its load."
-            )
+            return ChangeStep(FixKind.UNDO, text, self.patches(amount), consequence="Check that this serves its load.")
         # Only an earlier request shows that the pods can run with much less.
         risk = None if self.before else risk_of_reduction(self.after, amount)
-        return ChangeStep(FixKind.REQUEST, text, (self.patch(amount),), risk=risk)
+        return ChangeStep(FixKind.REQUEST, text, self.patches(amount), risk=risk)
 
 
 def largest_size_fixes(
@@ -116,13 +125,13 @@ def _largest_step(
     untried = []
 
     def fails_briefly(index: int) -> bool:
-        return not ask_briefly([field.patch(amounts[index])]).passes
+        return not ask_briefly(field.patches(amounts[index])).passes
 
     def fails(index: int) -> bool:
         if not can_run():
             untried.append(index)
             return True
-        return not ask([field.patch(amounts[index])]).passes
+        return not ask(field.patches(amounts[index])).passes
 
     if not amounts or fails_briefly(last):
         return None
@@ -138,10 +147,13 @@ def _raised_fields(impact: Impact, definitions: Definitions) -> Iterator[_Raised
     """Yield the fields of the manifests by which workloads grow, starting with the largest growth in cpu."""
     for change in sorted((change for change in impact.workloads if change.grows), key=_added_cpu, reverse=True):
         key = change.workload
+        counts: dict[str, _RaisedField] = {}
         for obj in definitions.release.objects:
             is_autoscaler = isinstance(obj, HorizontalPodAutoscaler) and scale_target_key(obj) == key
             if is_autoscaler or workload_key(obj) == key:
-                yield from _raised_counts(workload_key(obj), change, definitions)
+                counts |= {field.path: field for field in _raised_counts(workload_key(obj), change, definitions)}
+        floor = counts.pop("/spec/minReplicas", None) if "/spec/replicas" in counts else None
+        yield from (replace(field, floor=floor) for field in counts.values())
         yield from _raised_requests(key, impact, definitions)
 
 
