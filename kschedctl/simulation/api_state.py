@@ -177,6 +177,7 @@ class ApiState(Store):
         template_daemon_pods: The DaemonSet pods of Cluster Autoscaler's templates, by group and zone. A search whose
             trials change no DaemonSet, admission rule or template sets it, so that they are admitted only once.
         later_phases: Each applies some more changes, once the cluster has settled.
+        never_ready: The workloads whose pods do not become ready, unless they already are.
         real_node_statuses: The statuses of the nodes from which a plan has subtracted its headroom.
     """
 
@@ -203,6 +204,7 @@ class ApiState(Store):
         self.short_of_disks: frozenset[WorkloadKey] = frozenset()
         self.set_aside: frozenset[str] = frozenset()
         self.right_sizings: tuple[RightSizing, ...] = ()
+        self.never_ready: frozenset[WorkloadKey] = frozenset()
         self.loaded = self.snapshot()
         self.immediate_volumes = ImmediateVolumes(self.loaded)
         self._reset_run_state()
@@ -446,10 +448,15 @@ class ApiState(Store):
         if is_ready(pod):
             return True
         session = self._configured_session  # changes are applied before the simulation has its own
-        return session is not None and StartRule(session).becomes_ready(pod)
+        return session is not None and not self._is_never_ready(pod) and StartRule(session).becomes_ready(pod)
+
+    def _is_never_ready(self, pod: Pod) -> bool:
+        return bool(self.never_ready) and not self.never_ready.isdisjoint(self.ownership.owner_chain(pod))
 
     def becomes_ready(self, pod: Pod) -> bool:
         """Assume that a new pod becomes ready, unless the other pods of its revision all failed to."""
+        if self._is_never_ready(pod):
+            return False
         if self.session is None or not self.session.unready_revisions:
             return True
         return StartRule(self.session).revision_works(pod)

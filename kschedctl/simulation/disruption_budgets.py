@@ -233,6 +233,12 @@ def update_pdb(api_state: ApiState, pdb: PodDisruptionBudget) -> None:
     api_state.put(replace(pdb, status=state.status()))
 
 
+def counted_status(store: Store, pdb: PodDisruptionBudget) -> tuple[int, int, int]:
+    """Return a PDB's expectedPods, desiredHealthy and currentHealthy, from the pods that are ready now."""
+    pods = _PodCounts.for_selector(store, pdb.namespace, lenient_selector(pdb.spec.selector), {})
+    return pods.status_counts(store, pdb)
+
+
 def is_healthy(pod: Pod) -> bool:
     """Return whether a pod is bound, ready and not terminating."""
     return bool(pod.spec.node_name) and is_ready(pod)

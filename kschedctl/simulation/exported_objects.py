@@ -23,7 +23,7 @@ def as_exported(obj: TopLevel, api_state: ApiState, rolled_out: Container[Worklo
     if isinstance(obj, ReplicaSet):
         owner = obj.metadata.controller
         if owner and owner.kind == "Deployment" and WorkloadKey(owner.kind, obj.namespace, owner.name) in rolled_out:
-            return _with_current_size(obj, api_state)
+            return with_current_size(obj, api_state)
     return obj
 
 
@@ -49,7 +49,7 @@ def _as_admitted(pod: Pod, api_state: ApiState) -> Pod:
     return replace(pod, spec=stored_spec(tracked_pod.record.pod))
 
 
-def _with_current_size(replica_set: ReplicaSet, api_state: ApiState) -> ReplicaSet:
+def with_current_size(replica_set: ReplicaSet, api_state: ApiState) -> ReplicaSet:
     """Return a ReplicaSet with the size that its rollout has reached.
 
     A simulated rollout creates and deletes pods without resizing their ReplicaSets, which then seem to lack pods.

@@ -147,10 +147,10 @@ def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
     return api_object
 
 
-def find_object_or_none(store: Store, reference: str) -> TopLevel | None:
+def find_object_or_none(store: Store, reference: str, namespace: str = DEFAULT_NAMESPACE) -> TopLevel | None:
     """Like `find_object`, but return None if the reference is invalid or its object does not exist."""
     try:
-        return find_object(store, reference)
+        return find_object(store, reference, namespace)
     except UsageError:
         return None
 

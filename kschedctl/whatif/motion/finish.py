@@ -1,0 +1,240 @@
+"""Let what is under way finish, with the simulated controllers, and return the cluster as a later snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet
+from kschedctl.objects.core import Namespace, PodDisruptionBudget
+from kschedctl.objects.events import CoreEvent
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod, PodStatus
+from kschedctl.objects.taint_roles import is_status_taint
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.apply import delete_workload
+from kschedctl.simulation.exported_objects import with_current_size
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.records import Records
+from kschedctl.simulation.replicas import resume_controller
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store, pod_key
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.motion.counts import following_pods
+from kschedctl.whatif.motion.under_way import Motion, MotionKind, is_held
+from kschedctl.whatif.orders import options_for_order
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.whatif.waiting_pods import KeepPlaces
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
+from kschedctl.workloads.readiness import is_ready, revision_of
+from kschedctl.workloads.workload import key_of
+
+
+@dataclass(frozen=True)
+class Finish(Change):
+    """A change that carries out what is under way.
+
+    Attributes:
+        records: The cluster in which it is under way.
+        motions: What finishes.
+        stalled: The rollouts whose controllers go on, but whose new pods do not become ready.
+    """
+
+    records: Records
+    motions: tuple[Motion, ...]
+    stalled: tuple[Motion, ...] = ()
+
+    @property
+    def operations(self) -> list[Motion]:
+        """The `motions`, without the deletions that are only a part of another one."""
+        subjects = {motion.subject for motion in self.motions}
+
+        def is_part(motion: Motion) -> bool:
+            target = motion.target
+            owners = self.records.store.ownership.owner_chain(target) if type(target) is Pod else ()
+            wholes = {WorkloadKey("Namespace", "", motion.subject.namespace), *owners} - {motion.subject}
+            return motion.kind is MotionKind.DELETION and not subjects.isdisjoint(wholes)
+
+        return [motion for motion in self.motions if not is_part(motion)]
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        world.never_ready = frozenset(motion.subject for motion in self.stalled)
+        resumed = {motion.subject: motion for motion in (*self.motions, *self.stalled) if motion.resumes_controller}
+        # Namespaces and Jobs take their pods with them, and a node may be drained only of what is left.
+        for motion in sorted(self.motions, key=lambda motion: (motion.subject.kind == "Pod", -motion.kind.value)):
+            _, namespace, name = motion.subject
+            if not motion.resumes_controller and (obj := world.find(type(motion.target), name, namespace)):
+                self._finish(world, motion, obj, resumed)
+        for key, motion in resumed.items():
+            if (workload := world.ownership.workload(key)) is None:
+                continue
+            if motion.is_unseen:
+                old_pods = tuple(world.pods_of(workload))
+                world.deployed[key] = AppliedWorkload(RolloutMode.ROLLING, workload, old_pods, rolls=True)
+            resume_controller(world, workload)
+
+    def _finish(self, world: ApiState, motion: Motion, obj: TopLevel, resumed: Container[WorkloadKey]) -> None:
+        match motion.kind, obj:
+            case MotionKind.RECOUNT, _:
+                world.put(motion.target)
+            case MotionKind.RECOVERY, Pod():
+                world.put(_as_ready(obj))
+            case MotionKind.NEW_NODE, Node():
+                _make_ready(world, obj)
+            case MotionKind.DRAIN, Node():
+                for pod in world.pods_on([obj.name]):
+                    if is_recreated(pod) and not (is_daemon_set_pod(pod) or pod.is_terminating):
+                        world.evict_pod(pod)
+            case MotionKind.JOB, Job():
+                delete_workload(world, obj)
+            case _, Namespace():
+                self._empty_namespace(world, obj.name)
+            case _, Node():
+                remove_nodes(world, [obj])
+            case _, Pod() if motion.is_final or obj.is_terminal:
+                world.delete_pod(obj)
+            case _, Pod() if any(key in resumed for key in world.ownership.owner_chain(obj)):
+                world.delete_pod(obj)  # its controller goes on, and creates what it then lacks
+            case _, Pod():
+                world.evict_pod(obj)
+            case _ if isinstance(obj, WORKLOAD_TYPES):
+                delete_workload(world, obj)
+            case _:
+                world.drop(obj)
+
+    def _empty_namespace(self, world: ApiState, name: str) -> None:
+        """Delete what is in a namespace. The Namespace stays, so that nothing can be created in it."""
+        contents = [obj for obj in world.objects if obj.metadata.namespace == name and type(obj) is not CoreEvent]
+        has_held_pods = any(type(obj) is Pod and is_held(self.records, obj) for obj in contents)
+        for obj in contents:
+            if type(obj) is Pod:
+                if not is_held(self.records, obj):
+                    world.delete_pod(obj)
+            elif isinstance(obj, WORKLOAD_TYPES) or not has_held_pods:
+                world.drop(obj)
+
+
+def _as_ready(pod: Pod) -> Pod:
+    status = pod.status
+    claims = status.resource_claim_statuses
+    if status.phase != "Running":
+        return replace(pod, status=PodStatus("Running", start_time=status.start_time, resource_claim_statuses=claims))
+    conditions = tuple(condition for condition in status.conditions if not condition.type.endswith("Ready"))
+    return replace(pod, status=replace(status, conditions=conditions))
+
+
+def _make_ready(world: ApiState, node: Node) -> None:
+    """Do what the agents of a new node do once they run."""
+    taints = tuple(taint for taint in node.spec.taints if not is_status_taint(taint.key))
+    world.put(replace(node, spec=replace(node.spec, taints=taints), status=replace(node.status, conditions=())))
+    for pod in world.pods_on([node.name]):
+        if not (is_ready(pod) or pod.is_terminating):
+            world.put(_as_ready(pod))
+
+
+class FinishedCluster(Struct, frozen=True):
+    """The result of a `Finish`.
+
+    Attributes:
+        objects: The cluster afterward.
+        idle: The workloads whose controllers could do nothing, because they are stuck already.
+        stuck: The workloads that lack pods afterward.
+        victim_count: How many pods were preempted.
+    """
+
+    objects: Sequence[TopLevel]
+    idle: Collection[WorkloadKey]
+    stuck: Collection[WorkloadKey]
+    victim_count: int
+
+
+def finished_cluster(session: Session, options: SchedulingOptions, finish: Finish, seed: int = 0) -> FinishedCluster:
+    """Run the controllers until all has finished or is stuck. What stays pending may get a new node later.
+
+    The pending pods of other workloads keep their place in the queue, and so the capacity that they wait for. But
+    they are left pending, because what becomes of them is for the question to show. A `seed` selects another order
+    of events than that of the input.
+    """
+    store = finish.records.store
+    resumed = {motion.subject for motion in (*finish.motions, *finish.stalled) if motion.resumes_controller}
+    pending = store.pods_on([""])
+    waiting = {pod_key(pod) for pod in pending if resumed.isdisjoint(store.ownership.owner_chain(pod))}
+    order = EventOrder(seed)
+    run = partial(simulate, session.with_autoscaling(None), options_for_order(options, order))
+    result = run(SimulationSpec(changes=[finish], order=order))
+    places = KeepPlaces.after(result.simulator, waiting)
+    if any(task.placed or task.victims for task in result.tasks if task.key in waiting):
+        moving = frozenset(store.workload_of(pod) for pod in pending if pod_key(pod) not in waiting)
+        result = run(SimulationSpec(changes=[places, finish], pending_of=moving, order=order))
+    api_state = result.api_state
+    moved = resumed & _owners_of_changed_pods(api_state)
+    objects = places.undone_in(list(_exported_objects(result, finish, moved)))
+    after = Store(objects)
+    objects = [
+        following_pods(api_state.find(type(obj), obj.name, obj.namespace) or obj, store, after)
+        if type(obj) is PodDisruptionBudget
+        else obj
+        for obj in objects
+    ]
+    return FinishedCluster(objects, resumed - moved, set(result.affected_workloads), len(result.evictions))
+
+
+def _owners_of_changed_pods(api_state: ApiState) -> set[WorkloadKey]:
+    """Return the owners of the pods that were deleted, created or scheduled."""
+    new_pods = (
+        task.pod for task in api_state.tracked_pods if task.placed or not (task.was_pending or task.not_created)
+    )
+    pods = (*api_state.stopped_pods.values(), *new_pods)
+    return {key for pod in pods for key in api_state.ownership.owner_chain(pod)}
+
+
+def _exported_objects(result: SimulationResult, finish: Finish, moved: Collection[WorkloadKey]) -> Iterator[TopLevel]:
+    api_state = result.api_state
+    guessed = {motion.subject for motion in finish.motions if not motion.is_certain}
+    proven_revisions = finish.records.nodes_by_ready_revision
+    for obj in result.simulator.objects():
+        if type(obj) is Pod:
+            if is_ready(obj) or not api_state.is_available(obj):
+                yield obj
+            else:
+                owners = api_state.ownership.owner_chain(obj)
+                is_proven = revision_of(obj) in proven_revisions or not guessed.isdisjoint(owners)
+                yield _as_ready(obj) if is_proven else obj
+        elif isinstance(obj, WORKLOAD_TYPES) and _controller_key(obj) in moved:
+            yield _with_current_status(obj, api_state)
+        else:
+            yield obj
+
+
+def _controller_key(workload: Workload) -> WorkloadKey:
+    owner = workload.metadata.controller
+    is_revision = owner is not None and owner.kind == "Deployment"
+    return WorkloadKey(owner.kind, workload.namespace, owner.name) if owner and is_revision else workload_key(workload)
+
+
+def _with_current_status(workload: Workload, api_state: ApiState) -> Workload:
+    """Return a workload with the counts that its controller reports. A simulation does not write them."""
+    if isinstance(workload, ReplicaSet) and _controller_key(workload) != key_of(workload):
+        return with_current_size(workload, api_state)
+    assert not isinstance(workload, Job | CronJob)
+    pods = [pod for pod in api_state.pods_of(workload) if not pod.is_terminating]
+    count = sum(pod_key(pod) not in api_state.uncreated_pods for pod in pods)
+    generation = max(workload.metadata.generation, workload.status.observed_generation)
+    status = replace(workload.status, observed_generation=generation)
+    if isinstance(workload, DaemonSet):
+        status = replace(status, desired_number_scheduled=len(pods), current_number_scheduled=count)
+    else:
+        status = replace(status, replicas=count)
+    if isinstance(workload, Deployment) and count == len(pods):
+        status = replace(status, conditions=())
+    return replace(workload, status=status)

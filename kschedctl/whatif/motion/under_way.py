@@ -1,0 +1,216 @@
+"""Find what is under way in a cluster: deletions, rollouts, scaling, Jobs, and nodes that join or leave.
+
+Some of it is certain to finish. The rest only may, so a question must be asked both ways.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from enum import Enum, auto
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.objects.apps import Job, StatefulSet
+from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
+from kschedctl.objects.kueue import is_queued
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node, is_unreachable
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim, VolumeAttachment
+from kschedctl.objects.taint_roles import is_being_removed, is_status_taint
+from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.simulation.api_state import TERMINATION_GRACE
+from kschedctl.simulation.control_plane import controller_manager_stall, is_untried, scheduler_stall
+from kschedctl.simulation.losses import claim_holders
+from kschedctl.simulation.pod_start import StartRule
+from kschedctl.simulation.records import SILENT_GRACE, Records
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.young_symptoms import is_starting, young_symptom
+from kschedctl.whatif.motion.counts import OutdatedCounts
+from kschedctl.whatif.motion.workloads import WorkloadProgress
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
+from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.workload import key_of
+
+_DELETED_KINDS: Final = (
+    *WORKLOAD_TYPES,
+    *(Pod, Node, Namespace, PersistentVolumeClaim, VolumeAttachment, PodDisruptionBudget, ResourceQuota),
+)
+"""Other kinds have no say while they are deleted, or a finalizer keeps them for as long as they do."""
+
+
+class MotionKind(Enum):
+    """What is under way, in the order in which reports name it."""
+
+    ROLLOUT = auto()
+    SCALING = auto()
+    DRAIN = auto()
+    NEW_NODE = auto()
+    JOB = auto()
+    RECOVERY = auto()
+    DELETION = auto()
+    RECOUNT = auto()
+
+
+class Motion(Struct, frozen=True, eq=False):
+    """One operation that is under way.
+
+    Attributes:
+        kind: What happens.
+        target: The object that it happens to. For a recount, it has the corrected status.
+        doubt: Why it may not finish, as a sentence without its full stop. Empty if it is certain to.
+        takes_capacity: Whether less capacity is free once it has finished.
+        is_unseen: Whether it is a rollout for which the input has no new ReplicaSet or pod yet.
+        is_idle: Whether its controller could go on, but has long done nothing.
+        is_final: Whether it is the deletion of a pod whose controller is gone, so that nothing replaces it.
+    """
+
+    kind: MotionKind
+    target: TopLevel
+    doubt: str = ""
+    takes_capacity: bool = False
+    is_unseen: bool = False
+    is_idle: bool = False
+    is_final: bool = False
+
+    @property
+    def subject(self) -> WorkloadKey:
+        """The key of its target."""
+        return key_of(self.target)
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether it finishes without a guess."""
+        return not self.doubt
+
+    @property
+    def resumes_controller(self) -> bool:
+        """Whether a workload's controller carries it out."""
+        return self.kind in (MotionKind.ROLLOUT, MotionKind.SCALING)
+
+
+def find_motions(records: Records, session: Session, has_all_pods: Callable[[str], bool]) -> list[Motion]:
+    """Return what is under way. `has_all_pods` tells whether nothing shows that a namespace's pods are missing."""
+    motions = list(_workload_motions(WorkloadProgress(records, session, has_all_pods)))
+    if records.time.is_known:
+        counts = OutdatedCounts(records, session, has_all_pods)
+        motions += filter(None, (_node_motion(records, node) for node in records.store.nodes))
+        motions += (*_running_jobs(records), *_recoveries(records, session), *_deletions(records, records.objects))
+        motions += (Motion(MotionKind.RECOUNT, obj, doubt) for obj, doubt in counts.corrections())
+    else:  # anything else may have been stuck for days
+        old_pods = [pod for motion in motions for pod in records.store.descendant_pods(motion.subject)]
+        motions += _deletions(records, old_pods)
+    if not motions or controller_manager_stall(records):
+        return []
+    if scheduler_stall(records, DEFAULT_SCHEDULER, session.scheduler_names):
+        return []
+    return sorted(motions, key=lambda motion: (motion.kind.value, motion.subject))
+
+
+def is_going(records: Records, obj: TopLevel) -> bool:
+    """Return whether an object is being deleted, and nothing shows that this is stuck."""
+    deleted_at = obj.metadata.deletion_timestamp
+    if deleted_at is None or not isinstance(obj, _DELETED_KINDS) or records.is_older(TERMINATION_GRACE, deleted_at):
+        return False
+    return not is_held(records, obj)
+
+
+def is_held(records: Records, obj: TopLevel) -> bool:
+    """Return whether a deletion cannot finish: only its kubelet ends a pod, and a pod protects its PVC."""
+    if isinstance(obj, Pod):
+        node = records.store.find(Node, obj.spec.node_name)
+        is_overdue = records.is_older(TERMINATION_GRACE, obj.metadata.deletion_timestamp)
+        return is_overdue or (node is not None and is_unreachable(node))
+    if isinstance(obj, PersistentVolumeClaim):
+        holders = claim_holders(obj, records.store.pods_in(obj.namespace))
+        return not all(is_going(records, pod) for pod in holders)
+    return False
+
+
+def _deletions(records: Records, objects: Iterable[TopLevel]) -> Iterator[Motion]:
+    for obj in objects:
+        if is_going(records, obj):
+            yield Motion(MotionKind.DELETION, obj, is_final=isinstance(obj, Pod) and _has_lost_its_set(records, obj))
+
+
+def _has_lost_its_set(records: Records, pod: Pod) -> bool:
+    """Return whether a pod's StatefulSet was deleted, and not merely left out of the input."""
+    owner = pod.metadata.controller
+    if owner is None or (owner.api_version, owner.kind) != ("apps/v1", "StatefulSet") or records.owner(pod):
+        return False
+    return records.is_snapshot or any(records.store.all(StatefulSet))
+
+
+def _workload_motions(progress: WorkloadProgress) -> Iterator[Motion]:
+    for work in progress.unfinished():
+        kind = MotionKind.ROLLOUT if work.is_rollout else MotionKind.SCALING
+        yield Motion(kind, work.workload, work.doubt, work.takes_capacity, work.is_unseen, work.is_idle)
+
+
+def _node_motion(records: Records, node: Node) -> Motion | None:
+    if not (node.spec.taints or node.spec.unschedulable) or is_unreachable(node) or is_going(records, node):
+        return None
+    if node.spec.unschedulable or is_being_removed(node):
+        sign = _sign_of_drain(records, node)
+        return Motion(MotionKind.DRAIN, node, sign, takes_capacity=True) if sign else None
+    if not (any(is_status_taint(taint.key) for taint in node.spec.taints) and is_starting(node, records)):
+        return None
+    # A failing agent, or a cluster in which no node has ever become ready, shows a fault and no slow start.
+    agents = [pod for pod in records.store.pods_on([node.name]) if not young_symptom(records, pod)]
+    if any(map(records.start_failure, agents)) or all(other.is_down for other in records.store.nodes):
+        return None
+    return Motion(MotionKind.NEW_NODE, node, "That node is new, and does not take pods yet")
+
+
+def _sign_of_drain(records: Records, node: Node) -> str:
+    """Say what suggests that a closed node is about to lose its remaining pods. Return "" if nothing does."""
+    pods = records.store.pods_on([node.name])
+    if not any(is_recreated(pod) and not (pod.is_terminating or is_daemon_set_pod(pod)) for pod in pods):
+        return ""
+    if is_being_removed(node):
+        return "That node is marked for removal, and still has pods"
+    if any(is_going(records, pod) and _is_evicted(pod) for pod in pods):
+        return "That node is cordoned, and its pods are being evicted"
+    times = [taint.time_added for taint in node.spec.taints if taint.key == CORDON_TAINT]
+    times += (event.time for event in records.events_of(node) if event.reason == "NodeNotSchedulable")
+    age = records.age(*times)
+    return "That node was cordoned minutes ago, and still has pods" if age is not None and age <= SILENT_GRACE else ""
+
+
+def _is_evicted(pod: Pod) -> bool:
+    return any(condition.reason == "EvictionByEvictionAPI" for condition in pod.status.conditions)
+
+
+def _running_jobs(records: Records) -> Iterator[Motion]:
+    """Yield the Jobs that may end soon. One that has run for long without a deadline may run for days."""
+    for job in records.store.all(Job):
+        if idle_reason(job) or is_queued(job) or job.metadata.deletion_timestamp:
+            continue
+        pods = [pod for pod in records.store.pods_of(job) if not pod.is_terminating]
+        if not (pods and all(_runs_or_starts(records, pod) for pod in pods)):
+            continue
+        age = records.age(job.status.start_time or job.metadata.creation_timestamp)
+        if deadline := job.spec.active_deadline_seconds or job.spec.template.spec.active_deadline_seconds:
+            yield Motion(MotionKind.JOB, job, f"That Job still runs, with activeDeadlineSeconds {deadline}")
+        elif age is not None and age <= SILENT_GRACE:
+            yield Motion(MotionKind.JOB, job, "That Job started minutes ago, and still runs")
+
+
+def _runs_or_starts(records: Records, pod: Pod) -> bool:
+    if not pod.spec.node_name:
+        return is_untried(records, pod)
+    return not records.start_failure(pod) or young_symptom(records, pod) is not None
+
+
+def _recoveries(records: Records, session: Session) -> Iterator[Motion]:
+    """Yield the pods with a young symptom. One that is merely starting needs no guess."""
+    start_rule = StartRule(session, records)
+    for pod in records.objects:
+        if type(pod) is Pod and pod.status.conditions and not is_ready(pod):
+            symptom = young_symptom(records, pod)
+            if symptom and not start_rule.becomes_ready(pod):
+                yield Motion(MotionKind.RECOVERY, pod, f"That pod {symptom.predicate}")
