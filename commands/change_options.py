@@ -201,7 +201,7 @@ class PreparedChanges(Struct, frozen=True, dict=True):
         from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied
         from kschedctl.whatif.manifests import load_manifests
 
-        groups = self._groups
+        groups = self.groups
         release = load_manifests(manifest_paths, namespace=namespace, pod_templates=cluster.pod_templates)
         return with_change_groups_applied(
             cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects
@@ -213,13 +213,13 @@ class PreparedChanges(Struct, frozen=True, dict=True):
 
         return with_change_groups_applied(
             cluster,
-            self._groups,
+            self.groups,
             may_target_manifests=bool(release.pods_and_workloads),
             manifests=release.pods_and_workloads,
             release=release,
         )
 
     @cached_property
-    def _groups(self) -> list[tuple[Sequence[Change], Sequence[str]]]:
+    def groups(self) -> list[tuple[Sequence[Change], Sequence[str]]]:
         """The changes are parsed only once, since one may read stdin."""
         return list(self.options.parse_groups(self.texts, self.namespace))

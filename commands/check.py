@@ -137,7 +137,8 @@ def check(
             scope=QuestionScope(namespace, has_changes=changes.has_changes, is_cluster_wide=not question.namespace),
         )
         prepared_changes = PreparedChanges.from_options(changes, option_order(context), namespace)
-        return run_request(prepared_changes.apply_to(loaded), question, observer=observer)
+        loaded = replace(loaded, rollout=changes.rollout) if changes.rollout is not loaded.rollout else loaded
+        return run_request(loaded, question, observer=observer, change_groups=prepared_changes.groups)
 
     if listen is not None:
         from .exporter import parse_address, serve

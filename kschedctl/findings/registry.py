@@ -27,6 +27,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "expectations",
         "failures",
         "foreign_evictions",
+        "motion",
         "object_counts",
         "orders",
         "patches",

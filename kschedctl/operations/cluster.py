@@ -121,6 +121,7 @@ class Cluster(Struct, frozen=True, dict=True):
         kubeconfig: The kubeconfig file that the user has named, if the last source is a live cluster.
         kubeconfig_files: The files of KUBECONFIG, if it was read with those instead.
         custom_resources: The resources of known operators that a dump has. A snapshot does not store them.
+        is_at_rest: Whether what was under way in the input has already finished in `objects`.
     """
 
     objects: Sequence[TopLevel]
@@ -160,6 +161,7 @@ class Cluster(Struct, frozen=True, dict=True):
     kubeconfig: str | None = None
     kubeconfig_files: tuple[str, ...] = ()
     custom_resources: Sequence[SkippedObject] = ()
+    is_at_rest: bool = False
 
     @classmethod
     def load(
@@ -417,7 +419,7 @@ class Cluster(Struct, frozen=True, dict=True):
             return self
         autoscaling_settings = replace(
             current_settings,
-            loaded=LoadedCluster(current_settings.loaded.objects, self.headers),
+            loaded=LoadedCluster(current_settings.loaded.objects, self.headers, current_settings.loaded.unfinished),
             enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,

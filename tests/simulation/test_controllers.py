@@ -137,14 +137,14 @@ def test_terminating_pods_that_fill_a_quota_for_minutes_are_an_unknown(ask, max_
     assert (code, caveats(report)) == (0, {"quota-backoff"} if expected else set())
 
 
-@pytest.mark.parametrize(("cpu", "is_unknown"), [(2000, True), (4000, False)])
-def test_recreate_rollout_in_progress_needs_the_capacity_that_a_drain_uses(ask, cpu, is_unknown):
+@pytest.mark.parametrize(("cpu", "exit_code"), [(2000, 1), (4000, 0)])
+def test_recreate_rollout_in_progress_needs_the_capacity_that_a_drain_uses(ask, cpu, exit_code):
     recreated = web(1, 2000, 2, strategy={"type": "Recreate"})
     replica_set, old_pod = revision(web(1, 500), 1, ["b1"])
     old_pod["metadata"]["deletionTimestamp"] = "2026-01-02T00:00:00Z"
     cluster = [*nodes(a1=2000, b1=cpu), recreated, replica_set, old_pod, db(1), *replicas_of(db(1))]
     code, report = ask("drain a1 -c c.json", c=cluster)
-    assert (code, "workload-unfinished" in caveats(report)) == (0, is_unknown)
+    assert (code, "under-way" in caveats(report)) == (exit_code, False)
 
 
 # Readiness

@@ -148,7 +148,6 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         return
     applied_workloads = {workload_key(api_object) for api_object in result.spec.manifests}
     rolling_workloads = set(_workloads_in_rollout(result, applied_workloads))
-    rolling_workloads |= set(_deployments_being_recreated(result)) - applied_workloads
     rolling_workloads.update(map(workload_key, unblocked_stateful_sets(result.api_state)))
     if not (unfinished_keys := rolling_workloads | (set(_workloads_short_of_pods(result)) - applied_workloads)):
         return
@@ -220,16 +219,6 @@ def _workloads_in_rollout(result: SimulationResult, applied_workloads: set[Workl
         workload = api_state.ownership.workload(owner_key)
         if workload is not None and outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of):
             yield owner_key
-
-
-def _deployments_being_recreated(result: SimulationResult) -> Iterator[WorkloadKey]:
-    """Yield the Deployments that wait for their old pods to terminate. New pods may have taken that capacity."""
-    api_state = result.api_state
-    for deployment in api_state.all(Deployment) if any(tracked_pod.placed for tracked_pod in result.tasks) else ():
-        if not is_rolling_update(deployment) and not deployment.status.replicas:
-            pods = api_state.loaded.pods_of(deployment)
-            if pods and all(pod.is_terminating for pod in pods):
-                yield workload_key(deployment)
 
 
 def _workloads_short_of_pods(result: SimulationResult) -> Iterator[WorkloadKey]:

@@ -30,6 +30,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer
+from kschedctl.operations.shared.at_rest import answer_at_rest
 from kschedctl.operations.shared.diagnosis.blocked import blocked_by_reason, blocked_cluster
 from kschedctl.operations.shared.diagnosis.pool_losses import PoolLosses
 from kschedctl.operations.shared.diagnosis.risk_causes import blocked_by_growth
@@ -86,7 +87,8 @@ def capacity_overview(
         UsageError: The target of a change was not found, or no workload of the namespace grows.
         InputError: The input has no Nodes, the earlier state lacks pods, or the manifests are invalid.
     """
-    return _overview(PreparedSimulation.read(cluster, question, stdin, observer), question, observer)
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return answer_at_rest(prepared, lambda at_rest, progress: _overview(at_rest, question, progress), observer)
 
 
 def _overview(

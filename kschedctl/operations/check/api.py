@@ -23,6 +23,7 @@ from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.cuts import cut_findings
 from kschedctl.findings.checks.handwritten import WORKLOAD_PODS_MISSING
+from kschedctl.findings.checks.motion import ASSUMED_FINISHED, UNDER_WAY
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.findings.finding import unknown_if
 from kschedctl.objects.choices import WithChoices
@@ -36,8 +37,9 @@ from kschedctl.operations.check.baseline import is_known, shortage_reports
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.shortfalls import StuckWorkloads
+from kschedctl.operations.shared.at_rest import answer_at_rest
 from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster
-from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
+from kschedctl.operations.shared.inputs.apply_changes import with_change_groups_applied, with_changes_applied
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.inputs.unrelated_pods import with_unrelated_pods
@@ -96,16 +98,30 @@ _RiskRow = tuple[WorkloadRisk, FoundRisk]
 """A risk as it is reported, and the search result behind it."""
 
 
-def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, observer: Observer = SILENT) -> Check:
+def check(
+    cluster: Cluster,
+    question: CheckQuestion = _DEFAULT_QUESTION,
+    *,
+    observer: Observer = SILENT,
+    change_groups: Sequence[tuple[Sequence[Change], Sequence[str]]] = (),
+) -> Check:
     """Simulate pod deletions, rollouts, drains and the loss of each node and zone, and rank what they do.
 
-    The nodes that the cluster's autoscalers would add count.
+    The nodes that the cluster's autoscalers would add count. `change_groups` are applied first, one after another.
+    Each has some changes, and how the report describes them.
 
     Raises:
         UsageError: The selector is invalid, or no workload matches.
         InputError: The input has no Nodes.
     """
-    return _check(cluster, question, list(DisruptionKind), observer)
+
+    def ask(at_rest: PreparedSimulation, progress: Observer) -> Check:
+        changed = with_change_groups_applied(at_rest.cluster, change_groups, may_target_manifests=False, manifests=())
+        return _check(changed, question, list(DisruptionKind), progress)
+
+    options = SimulationOptions(changes=[change for changes, _ in change_groups for change in changes])
+    references = [f"namespace/{question.namespace}"] if question.namespace else []
+    return answer_at_rest(PreparedSimulation(cluster, options, ManifestSet()), ask, observer, references=references)
 
 
 def _check(
@@ -405,7 +421,9 @@ def _untried_caveats(risks: ClusterRisks, explained: Set[WorkloadKey]) -> Iterat
 
 
 def _concerns(caveat: Caveat, namespace: str | None) -> bool:
-    return not (namespace and caveat.objects) or any(obj.namespace in (None, namespace) for obj in caveat.objects)
+    if not (namespace and caveat.objects) or caveat.code in (ASSUMED_FINISHED.id, UNDER_WAY.id):
+        return True
+    return any(obj.namespace in (None, namespace) for obj in caveat.objects)
 
 
 def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:

@@ -24,6 +24,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.drain.flags import with_passing_flags
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer
+from kschedctl.operations.shared.at_rest import answer_at_rest
 from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
@@ -36,6 +37,7 @@ from kschedctl.reports.drain.upgrade_build import with_upgrade
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
@@ -89,16 +91,23 @@ def drain(
         InputError: The manifests are invalid.
     """
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    cluster = with_unrelated_pods(prepared.cluster, partial(may_be_awaited_by_drain, prepared))
-    return _drain(replace(prepared, cluster=cluster), question, observer)
+
+    def ask(at_rest: PreparedSimulation, progress: Observer) -> Drain:
+        narrowed = with_unrelated_pods(at_rest.cluster, partial(may_be_awaited_by_drain, at_rest))
+        return _drain(replace(at_rest, cluster=narrowed), question, progress)
+
+    def run_change(session: Session, first: Sequence[Change]) -> DrainSimulation:
+        spec = prepared.plan(measures_slack=True)
+        spec = replace(spec, changes=[*first, *spec.changes, *map(Cordon, question.nodes)])
+        drain_options = _drain_options(question)
+        return drain_nodes(session, prepared.scheduling, question.nodes, drain_options=drain_options, spec=spec)
+
+    at_once = run_change if question.upgrade is None else None
+    return answer_at_rest(prepared, ask, observer, nodes=question.nodes, run_change=at_once)
 
 
-def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Observer = SILENT) -> Drain:
-    cluster = prepared.cluster
-    header = prepared.head
-    options = prepared.scheduling
-    spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
-    drain_options = DrainOptions(
+def _drain_options(question: DrainQuestion) -> DrainOptions:
+    return DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
         question.disable_eviction,
@@ -106,6 +115,14 @@ def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Obse
         question.ignore_daemonsets,
         question.delete_emptydir_data,
     )
+
+
+def _drain(prepared: PreparedSimulation, question: DrainQuestion, observer: Observer = SILENT) -> Drain:
+    cluster = prepared.cluster
+    header = prepared.head
+    options = prepared.scheduling
+    spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
+    drain_options = _drain_options(question)
 
     def run_drain(
         base_session: Session,

@@ -21,6 +21,7 @@ from kschedctl.operations.gate.baseline import Baseline, optional_check
 from kschedctl.operations.gate.revisions import Revisions, read_revisions
 from kschedctl.operations.gate.scenario_orders import repeat_scenario, without_trials
 from kschedctl.operations.gate.sources import repository_sources
+from kschedctl.operations.shared.at_rest import Standing, answer_at_rest, running_plan
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.inputs.unrelated_pods import may_be_awaited_by_drain, with_unrelated_pods
 from kschedctl.operations.simulate.api import (
@@ -104,15 +105,38 @@ def run_scenario(
     if revisions.base is not None:
         release = with_unchanged_resources(revisions.base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(revisions.base, release))
-    cluster = _with_unrelated_pods(PreparedSimulation(cluster, question, release), scenario.expectations)
-    baseline = Baseline(cluster, question, scenario.expectations, release, revisions.base, observer, workers, only_new)
+    prepared = PreparedSimulation(cluster, question, release)
 
+    def ask(at_rest: PreparedSimulation, progress: Observer) -> ScenarioRun:
+        expectations = scenario.expectations
+        narrowed = _with_unrelated_pods(at_rest, expectations)
+        baseline = Baseline(narrowed, question, expectations, release, revisions.base, progress, workers, only_new)
+        return _run_revisions(scenario, baseline, revisions, open_stdin, unused_paths)
+
+    return answer_at_rest(prepared, ask, observer, _outcome_of, run_change=running_plan(prepared))
+
+
+def _outcome_of(run: ScenarioRun) -> Standing:
+    report = run.report
+    failures = () if report.passed else report.failures()
+    return Standing.of([*failures, *report.caveats], run.blocked, fails=not report.passed)
+
+
+def _run_revisions(
+    scenario: Scenario,
+    baseline: Baseline,
+    revisions: Revisions,
+    open_stdin: Callable[[], BinaryIO | None],
+    unused_paths: Sequence[str],
+) -> ScenarioRun:
+    cluster = baseline.cluster
+    release = baseline.release
     evaluation = _evaluate(scenario, baseline, revisions, unused_paths)
     verdict = evaluation.verdict
     impact = None
     if evaluation.comparison is not None:
         reach = evaluation.comparison.reach
-        margins = _margins(reach, scenario.expectations, evaluation.outcomes, observer)
+        margins = _margins(reach, scenario.expectations, evaluation.outcomes, baseline.observer)
         impact = change_impact(reach.impact, margins, release)
     diagnosis = ScenarioDiagnosis(verdict.simulation) if verdict.passed else _diagnose(baseline, evaluation)
     if cluster.options.fixes and _asks_for_too_much(evaluation):
@@ -131,7 +155,7 @@ def run_scenario(
         from kschedctl.advice.search.proof import in_scenario  # a gate that passes needs no search
 
         fixes = in_scenario(fixes, scenario.name)
-    return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, question, release))
+    return ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, baseline.question, release))
 
 
 def _with_unrelated_pods(prepared: PreparedSimulation, expectations: Expectations) -> Cluster:

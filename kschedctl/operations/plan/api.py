@@ -40,6 +40,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.plan.planned_pools import with_pools
 from kschedctl.operations.plan.scope import setting_aside, with_scope
 from kschedctl.operations.shared.answer import answer, planned_question
+from kschedctl.operations.shared.at_rest import Standing, answer_at_rest
 from kschedctl.operations.shared.fixes.counted_nodes import node_fixes
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -117,11 +118,16 @@ def plan(
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     cluster.require_node_access()
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    if any(isinstance(change, ReplacePool) for change in question.changes):
-        return _plan_pool(prepared, question, type_file, observer)
-    if question.survive_as_today:
+    replaces_pool = any(isinstance(change, ReplacePool) for change in question.changes)
+    if question.survive_as_today and not replaces_pool:
         raise UsageError("--survive today requires --shrink or --replace-pool", hint="Use --survive nodes=1.")
-    return _plan(prepared, question, type_file, observer)
+    search = _plan_pool if replaces_pool else _plan
+    return answer_at_rest(
+        prepared,
+        lambda at_rest, progress: search(at_rest, question, type_file, progress),
+        observer,
+        lambda report: Standing.of_report(report)._replace(cost=report.cost),
+    )
 
 
 def _plan_pool(

@@ -33,6 +33,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.plan.right_sizing import with_right_sizing
 from kschedctl.operations.plan.scope import setting_aside, with_scope
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer, diagnosed_simulation, planned_question
+from kschedctl.operations.shared.at_rest import Standing, answer_at_rest
 from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -139,7 +140,12 @@ def consolidate(
     if any(isinstance(change, ReplacePool) for change in question.changes):
         cluster = cluster.with_autoscaling(False, instance_types=type_file)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    return _shrink(prepared, question, type_file, ignored_autoscaling, observer)
+    return answer_at_rest(
+        prepared,
+        lambda at_rest, progress: _shrink(at_rest, question, type_file, ignored_autoscaling, progress),
+        observer,
+        lambda report: Standing.of_report(report)._replace(cost=(report.safe_plan or report).cost_after),
+    )
 
 
 def _shrink(

@@ -26,6 +26,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.shared.answer import DiagnosedQuestion, SimulatedQuestion
+from kschedctl.operations.shared.at_rest import answer_at_rest, running_plan
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, head_of
@@ -91,6 +92,16 @@ def simulate(
         InputError: The manifests or cluster objects are invalid.
     """
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    if question.replay or question.arrivals is not None:  # a replay starts at the instant of the input
+        return _simulate(prepared, observer, question, stdin)
+    run_change = running_plan(prepared)
+    ask = partial(_simulate, question=question, stdin=stdin)
+    return answer_at_rest(prepared, ask, observer, run_change=run_change, shows_workloads=run_change is None)
+
+
+def _simulate(
+    prepared: PreparedSimulation, observer: Observer, question: SimulationQuestion, stdin: BinaryIO | None
+) -> Simulation:
     _, diagnosis = _diagnose(prepared, question, observer, stdin, will_drain=False, repeats=True)
     report = diagnosis.with_fixes()
     steps = (step for fix in report.fixes_for_question for step in fix.steps)

@@ -19,8 +19,10 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.scenario_orders import repeat_scenario
+from kschedctl.operations.shared.at_rest import Standing, answer_at_rest, running_plan
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.simulate.api import (
     SimulationQuestion,
@@ -93,12 +95,24 @@ class TrialResult(Struct, frozen=True):
 def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
     """Run a scenario, and return any error as its result."""
     try:
-        sweep_trial = _run_scenario(prepared_trial(shared_inputs, trial), trial)
+        prepared = prepared_trial(shared_inputs, trial)
+        sweep_trial = answer_at_rest(
+            prepared,
+            lambda at_rest, _: _run_scenario(at_rest, trial),
+            SILENT,
+            _outcome_of,
+            run_change=running_plan(prepared),
+        )
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)
     except Exception as error:  # the other scenarios must still run
         sweep_trial = _error_trial(trial.axis_labels, f"internal error: {type(error).__name__}: {error}")
     return TrialResult(trial.grid_index, trial.key, sweep_trial)
+
+
+def _outcome_of(result: SweepTrial) -> Standing:
+    outcome = Standing.of(result.caveats, fails=not result.passed)
+    return outcome._replace(problem=result.findings[0]) if result.findings else outcome
 
 
 def error_result(axis_labels: Sequence[str], error: KschedError) -> SweepTrial:

@@ -7,7 +7,7 @@ the message that `confirmed` the obstacle. The kinds ran side by side, each in a
 import json
 import lzma
 import re
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cache
 from pathlib import Path
 
@@ -51,7 +51,13 @@ class RecordedCluster(Connection):
         self._namespaces = [namespace_of(row_name, kind)]
 
     def items(self, path: str) -> list[dict]:
-        return [item for item in self._record["objects"].get(path, ()) if belongs_to(path, item, self._namespaces)]
+        items = [item for item in self._record["objects"].get(path, ()) if belongs_to(path, item, self._namespaces)]
+        return [self._started_long_ago(job) for job in items] if path == "/apis/batch/v1/jobs" else items
+
+    def _started_long_ago(self, job: dict) -> dict:
+        """A Job that has just started may end before its pods are needed again, which makes any answer unknown."""
+        start_time = datetime.fromisoformat(self._record["time"]) - timedelta(hours=1)
+        return job | {"status": job["status"] | {"startTime": f"{start_time:%Y-%m-%dT%H:%M:%SZ}"}}
 
     def save(self, path: Path) -> None:
         with path.open("wb") as file:

@@ -140,6 +140,10 @@ _CLASS = m.storage_class()
 _CLASS["metadata"]["annotations"] = {"storageclass.kubernetes.io/is-default-class": "true"}
 _CLASSLESS = {key: value for key, value in m.CLAIM_SPEC.items() if key != "storageClassName"}
 _CLASSLESS_VOLUME = {"name": "cache", "ephemeral": {"volumeClaimTemplate": {"spec": _CLASSLESS}}}
+_ABOUT_THE_CLUSTER = (
+    *("taint", "remove-node", "fail-domain", "drain-change", "drain", "drain-deleting", "replace", "replace-pool"),
+    *("survives", "drainable", "upgradable", "check", "overview", "growth", "right-size", "shrink"),
+)
 _EPHEMERAL = {"fields": {"volumes": [m.EPHEMERAL_VOLUME]}, "objects": [_CLASS]}
 
 _SHARE = {"accessModes": ["ReadWriteMany"], "storageClassName": ""}
@@ -200,8 +204,9 @@ ROWS = {
         | _LINUX,
         objects=[_CLASS, _VOLUME, _PVC, _CACHE, *_DEVICES["objects"]],
     ),
-    # No namespace controller runs, so this is the moment before it deletes the workload.
-    "namespace-terminating": Row("NamespaceLifecycle", delete(w.SHOP), "being terminated"),
+    # No namespace controller runs, so this is the moment before it deletes the workload. A question that does not
+    # name the workload is about the cluster without it.
+    "namespace-terminating": Row("NamespaceLifecycle", delete(w.SHOP), "being terminated", skips=_ABOUT_THE_CLUSTER),
     "quota": Row("ResourceQuota", create(m.quota({"requests.cpu": "400m"})), "exceeded quota"),
     "quota-needs-limit": Row("ResourceQuota", create(m.quota({"limits.cpu": "20"})), "must specify"),
     "quota-pvc": Row(

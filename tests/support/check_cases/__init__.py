@@ -1,11 +1,22 @@
 """Inputs that make each check report, and near misses that must not."""
 
-from tests.support.check_cases import admission, controllers, disruptions, nodes, pools, records, releases, starts
+from tests.support.check_cases import (
+    admission,
+    controllers,
+    disruptions,
+    motion,
+    nodes,
+    pools,
+    records,
+    releases,
+    starts,
+)
 
 CASES = (
     admission.CASES
     | controllers.CASES
     | disruptions.CASES
+    | motion.CASES
     | nodes.CASES
     | pools.CASES
     | records.CASES

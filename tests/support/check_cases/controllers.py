@@ -16,7 +16,6 @@ from tests.support.check_cases.common import (
     POD,
     SHOP,
     SPEC,
-    TIMED_NODES,
     UNKNOWN,
     WEB,
     drain,
@@ -197,17 +196,11 @@ def mid_rollout(cpu):
     return [patched(deployment, spec={"replicas": 2}), patched(new_set, metadata={"name": "web-new"}, spec=spec), *old]
 
 
-RECREATING = with_last(
-    running(patched(web(1, 3000), spec={"strategy": {"type": "Recreate"}}), "a1"),
-    metadata={"deletionTimestamp": s.ago(-0.25)},
-)
 CASES["workload-unfinished"] = {
     "rollout would get stuck": (UNKNOWN, drain(mid_rollout(2500))),
     "rollout would finish": (NOTHING, drain(mid_rollout(1000))),
     "pods are left alone": (NOTHING, simulate([POD], mid_rollout(4001))),
     "drain fails anyway": (NOTHING, drain([*mid_rollout(2500), *app("api", "a1", pod=ON_A1)])),
-    "capacity of a Recreate is taken": (UNKNOWN, simulate([api(1, 1001)], RECREATING, nodes=TIMED_NODES[:1])),
-    "capacity of a Recreate is left": (NOTHING, simulate([api(1, 1000)], RECREATING, nodes=TIMED_NODES[:1])),
     "quota lets a replica start": (
         UNKNOWN,
         simulate([m.quota({"pods": "9"})], [*running(api(3), "a1"), m.quota({"pods": "1"})]),

@@ -1,0 +1,134 @@
+"""Findings about what is under way in the input: what is assumed to finish, and what decides the answer."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.registry import register
+from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.wording import describe_command
+from kschedctl.simulation.stages import Stage
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.motion.under_way import Motion
+
+ASSUMED_FINISHED = register(
+    "assumed-finished",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "Rollouts, deletions or other operations that are under way in the input finish before the question is asked.",
+    prominence=Prominence.REQUESTED,
+)
+UNDER_WAY = register(
+    "under-way",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "The answer depends on whether something that is under way finishes, or on whether the change waits for it.",
+    "it depends on what is under way",
+    "Wait until that has finished, and run this again on a new snapshot",
+)
+
+_NOUNS: Final = {
+    "ROLLOUT": "rollout",
+    "SCALING": "scaling",
+    "DRAIN": "drain",
+    "NEW_NODE": "start",
+    "JOB": "run",
+    "RECOVERY": "recovery",
+    "DELETION": "deletion",
+    "RECOUNT": "status update",
+}
+_AWAITED_STATES: Final = {
+    "ROLLOUT": "the rollout of {} has finished",
+    "SCALING": "{} has all its pods",
+    "DRAIN": "{} is empty",
+    "NEW_NODE": "{} is ready",
+    "JOB": "{} has finished",
+    "RECOVERY": "{} is ready",
+    "DELETION": "{} is gone",
+    "RECOUNT": "the status of {} matches its pods",
+}
+
+
+def assumed_finished(motions: Sequence[Motion]) -> Finding:
+    """Return the note on what has finished in the cluster that a report is about."""
+    verb = "have" if motions[1:] else "has"
+    operations = [as_sentence(f"{_operation(motion)} is under way") for motion in motions]
+    finding = ASSUMED_FINISHED.finding(
+        f"this assumes that {_operations(motions)} {verb} finished",
+        [motion.subject for motion in motions],
+        evidence=operations,
+    )
+    return replace(finding, asides=finding.evidence)
+
+
+def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool) -> Finding:
+    """Return the unknown for a pass that holds only if some operations finish, or only if they do not."""
+    first = motions[0]
+    condition = f"{'Until' if is_needed else 'Once'} {_awaited_state(first)}"
+    return UNDER_WAY.finding(
+        f"it depends on {_operations(motions)}",
+        [motion.subject for motion in motions],
+        evidence=[as_sentence(f"{first.doubt}. {condition}, {problem}")],
+        next_step=_wait_step(first),
+        commands=[_wait_command(first)],
+    )
+
+
+def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
+    """Return the unknown for a change that succeeds after some operations, but not alongside them."""
+    return UNDER_WAY.finding(
+        f"it must wait for {_operations(motions)}",
+        [motion.subject for motion in motions],
+        evidence=[as_sentence(f"If it starts before that has finished, {problem}")],
+        next_step=f"Wait until {_awaited_state(motions[0])}",
+        commands=[_wait_command(motions[0])],
+    )
+
+
+def deciding_placement(motions: Sequence[Motion], problem: str) -> Finding:
+    """Return the unknown for a change that fits only if the pods of some operations get the right nodes."""
+    return UNDER_WAY.finding(
+        f"it depends on where the pods go in {_operations(motions)}",
+        [motion.subject for motion in motions],
+        evidence=[as_sentence(f"In another order of events, {problem}")],
+        next_step=_wait_step(motions[0]),
+        commands=[_wait_command(motions[0])],
+    )
+
+
+def not_finished(motions: Sequence[Motion]) -> Finding:
+    """Return the unknown for a cluster that is taken as it is, since finishing anything would call its extenders."""
+    message = f"{_operations(motions)} may change the free capacity"
+    evidence = ["With extenders, nothing that is under way is simulated first."]
+    keys = [motion.subject for motion in motions]
+    return UNDER_WAY.finding(message, keys, evidence=evidence, next_step=_wait_step(motions[0]))
+
+
+def _operation(motion: Motion) -> str:
+    return f"the {_NOUNS[motion.kind.name]} of {motion.subject.in_words}"
+
+
+def _operations(motions: Sequence[Motion]) -> str:
+    others = f" and {plural(len(motions) - 1, 'other operation')}" if motions[1:] else ""
+    return _operation(motions[0]) + others
+
+
+def _awaited_state(motion: Motion) -> str:
+    return _AWAITED_STATES[motion.kind.name].format(motion.subject.in_words)
+
+
+def _wait_step(motion: Motion) -> str:
+    return f"Wait until {_awaited_state(motion)}, and run this again on a new snapshot"
+
+
+def _wait_command(motion: Motion) -> str:
+    kind, namespace, name = motion.subject
+    if motion.resumes_controller and kind in ("Deployment", "StatefulSet", "DaemonSet"):
+        return shlex.join(["kubectl", "rollout", "status", f"{kind.lower()}/{name}", "-n", namespace])
+    return describe_command(kind, namespace, name)

@@ -1,0 +1,192 @@
+"""Ask a question about the cluster that the input is becoming.
+
+What is certain finishes first. What only may finish is tried both ways, and is a doubt if that changes the answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.errors import KschedError
+from kschedctl.findings.checks.motion import deciding_motions, not_finished
+from kschedctl.objects.meta import TopLevel
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.futures import Futures, Guesses, RunChange, motions_in, with_finding
+from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.reports.diagnostic.subject import predicted_state
+from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
+from kschedctl.whatif.motion.question_targets import QuestionTargets
+from kschedctl.whatif.motion.under_way import Motion
+from kschedctl.whatif.simulate import SimulationResult, simulate
+
+R = TypeVar("R")
+
+_PASSES: Final = 0
+_IS_UNCERTAIN: Final = 1
+_FAILS: Final = 2
+
+
+class Standing(NamedTuple):
+    """An answer, as far as needed to compare it with that in another state of the cluster.
+
+    Attributes:
+        severity: Orders a yes, an unknown and a no.
+        problem: Why it is no yes, as a clause.
+        cost: What a plan costs, or the nodes that it keeps.
+    """
+
+    severity: int
+    problem: str = ""
+    cost: float = 0
+
+    @classmethod
+    def of(cls, findings: Collection[Caveat], blocked: Sequence[Blocked] = (), *, fails: bool = False) -> Standing:
+        """Sum up the findings and the blocked workloads of a report."""
+        blockers = [finding for finding in findings if finding.blocks]
+        doubts = [finding for finding in findings if finding.is_open]
+        clauses = ((finding.reason or finding.message).removesuffix(".") for finding in (*blockers, *doubts))
+        problem = predicted_state(blocked[0]) if blocked else next(clauses, "the answer is no")
+        return cls(_FAILS if fails or blockers else _IS_UNCERTAIN if doubts else _PASSES, problem)
+
+    @classmethod
+    def of_report(cls, report: Any) -> Standing:
+        """Sum up a `DiagnosedReport`. Each kind declares its own `findings` and `verdict`."""
+        return cls.of(report.findings, report.blocked_workloads, fails=report.verdict == "no")
+
+    def is_worse_than(self, other: Standing) -> bool:
+        """Return whether it is closer to a no, or needs more nodes."""
+        return self.severity > other.severity or (self.severity != _FAILS and self.cost > other.cost)
+
+
+def answer_at_rest(
+    prepared: PreparedSimulation,
+    ask: Callable[[PreparedSimulation, Observer], R],
+    observer: Observer,
+    outcome_of: Callable[[R], Standing] = Standing.of_report,
+    *,
+    nodes: Sequence[str] = (),
+    references: Sequence[str] = (),
+    run_change: RunChange | None = None,
+    shows_workloads: bool = False,
+) -> R:
+    """Return what `ask` answers once what is under way has finished.
+
+    Args:
+        prepared: The input, and the manifests and changes.
+        ask: Answers the question.
+        observer: Receives the progress of the first answer.
+        outcome_of: Sums up an answer.
+        nodes: The nodes that the question names, apart from those of its changes.
+        references: The same for other objects.
+        run_change: Set if the user may start the change now, without waiting.
+        shows_workloads: Whether the answer is what the controllers do next, so that they must not have done it yet.
+    """
+    cluster = prepared.cluster
+    if cluster.is_at_rest or prepared.options.single_pass or not (motions := motions_in(cluster)):
+        return ask(prepared, observer)
+    if cluster.transport is not None:
+        return ask(replace(prepared, cluster=with_finding(cluster, not_finished(motions))), observer)
+    manifests = [*_applied_objects(prepared), *_pruned_objects(prepared)]
+    manifests += cluster.records.workloads if shows_workloads else ()
+    namespace = prepared.options.namespace or DEFAULT_NAMESPACE
+    targets = QuestionTargets(cluster.records.store, manifests, prepared.options.changes, nodes, references, namespace)
+    futures = Futures(cluster, prepared.scheduling, motions, targets)
+    answers = _Answers(futures, lambda state, progress: ask(replace(prepared, cluster=state), progress), outcome_of)
+    return answers.best(observer, run_change)
+
+
+def running_plan(prepared: PreparedSimulation) -> RunChange | None:
+    """Return the `run_change` of a question that only applies manifests and changes, if it has any."""
+    spec = prepared.plan(manifests=_applied_objects(prepared), pruned=_pruned_objects(prepared))
+    spec = replace(spec, count_excess_pods=True, measures_slack=True)
+
+    def run_change(session: Session, first: Sequence[Change]) -> SimulationResult:
+        return simulate(session, prepared.scheduling, replace(spec, changes=[*first, *spec.changes]))
+
+    return run_change if spec.manifests or spec.changes or spec.pruned else None
+
+
+def _applied_objects(prepared: PreparedSimulation) -> Sequence[TopLevel]:
+    return *prepared.release.objects, *prepared.release.restarted
+
+
+def _pruned_objects(prepared: PreparedSimulation) -> Sequence[TopLevel]:
+    return getattr(prepared.options, "pruned", ())  # only the options of a gate have them
+
+
+class _Answers(Generic[R]):
+    """Asks one question in several states of a cluster."""
+
+    def __init__(
+        self, futures: Futures, ask: Callable[[Cluster, Observer], R], outcome_of: Callable[[R], Standing]
+    ) -> None:
+        self._futures = futures
+        self._ask = ask
+        self._outcome_of = outcome_of
+        self._outcomes: dict[Guesses, Standing] = {}
+
+    def best(self, observer: Observer, run_change: RunChange | None) -> R:
+        """Return the answer in the expected state. If another differs, return the better one with a doubt."""
+        futures = self._futures
+        expected = futures.expected
+        cluster = futures.cluster(expected)
+        report = self._ask(cluster, observer)
+        outcome = self._outcomes[expected] = self._outcome_of(report)
+        for other in self._alternatives(fails=outcome.severity == _FAILS):
+            observer.progress("Checking whether what is under way decides the answer", 0, None)
+            if outcome.severity == _FAILS and self._outcome(other).severity != _FAILS:
+                other = self._closest(other, lambda each: each.severity != _FAILS)
+                return self._with_doubt(other, expected, observer)
+            if outcome.severity != _FAILS and self._outcome(other).is_worse_than(outcome):
+                other = self._closest(other, lambda each: each.is_worse_than(outcome))
+                return self._with_doubt(expected, other, observer)
+        if outcome.severity != _FAILS and run_change and (race := futures.race_with(run_change)):
+            return self._ask(with_finding(cluster, race), observer)
+        return report
+
+    def _alternatives(self, *, fails: bool) -> list[Guesses]:
+        """Return the state with the most free capacity for a no, or with the least. Then that without any guess."""
+        futures = self._futures
+        extreme = frozenset(motion for motion in futures.uncertain if motion.takes_capacity != fails)
+        candidates = [extreme, futures.expected | extreme if fails else frozenset()]
+        return [guesses for guesses in dict.fromkeys(candidates) if guesses != futures.expected]
+
+    def _outcome(self, guesses: Guesses) -> Standing:
+        if guesses not in self._outcomes:
+            cluster = self._futures.cluster(guesses)
+            cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
+            try:
+                self._outcomes[guesses] = self._outcome_of(self._ask(cluster, SILENT))
+            except KschedError as error:
+                self._outcomes[guesses] = Standing(_FAILS, f"there is no answer: {error.message}")
+        return self._outcomes[guesses]
+
+    def _closest(self, other: Guesses, is_different: Callable[[Standing], bool]) -> Guesses:
+        """Bisect for a state that still has the other outcome, and differs less from the expected one."""
+        expected = self._futures.expected
+        differences = self._in_order(other ^ expected)
+        while len(differences) > 1:
+            middle = len(differences) // 2
+            halves = (differences[:middle], differences[middle:])
+            deciding = (half for half in halves if is_different(self._outcome(expected.symmetric_difference(half))))
+            if (half := next(deciding, None)) is None:
+                break
+            differences = half
+        return expected.symmetric_difference(differences)
+
+    def _in_order(self, motions: Collection[Motion]) -> list[Motion]:
+        return [motion for motion in self._futures.uncertain if motion in motions]
+
+    def _with_doubt(self, better: Guesses, worse: Guesses, observer: Observer) -> R:
+        motions = self._in_order(better ^ worse)
+        outcome = self._outcomes[worse]
+        problem = outcome.problem if outcome.severity > self._outcomes[better].severity else "this plan lacks nodes"
+        doubt = deciding_motions(motions, problem, is_needed=motions[0] in better)
+        return self._ask(with_finding(self._futures.cluster(better), doubt), observer)

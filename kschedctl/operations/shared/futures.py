@@ -1,0 +1,150 @@
+"""The states that a cluster can reach once what is under way has finished, or once only a part of it has."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from functools import cache, cached_property
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.findings.checks.cluster_input import missing_pod_findings
+from kschedctl.findings.checks.motion import assumed_finished, competing_motions, deciding_placement
+from kschedctl.findings.finding import Finding
+from kschedctl.objects.meta import TopLevel
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.summaries import caveat_of
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.motion.finish import Finish, FinishedCluster, finished_cluster
+from kschedctl.whatif.motion.question_targets import QuestionTargets
+from kschedctl.whatif.motion.under_way import Motion, MotionKind, find_motions
+from kschedctl.whatif.orders import ENOUGH_SLACK, slack_of
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
+
+Guesses: TypeAlias = frozenset[Motion]
+"""Those of the uncertain operations that are taken to finish."""
+RunChange: TypeAlias = Callable[[Session, Sequence[Change]], SimulationResult]
+"""Simulates some changes together with the question's own, and measures the slack."""
+
+_ORDERS: Final = 5
+"""In how many orders of events the operations finish, if the question's change then has little slack."""
+
+
+def motions_in(cluster: Cluster) -> list[Motion]:
+    """Return what is under way in a cluster."""
+
+    @cache
+    def has_all_pods(namespace: str) -> bool:
+        return not missing_pod_findings(cluster.input, namespace)
+
+    def find() -> list[Motion]:
+        return find_motions(cluster.records, cluster.session, has_all_pods)
+
+    loaded = cluster.session.autoscaling.loaded
+    return loaded.cached(find_motions, find) if loaded.objects is cluster.objects else find()
+
+
+def with_finding(cluster: Cluster, finding: Finding) -> Cluster:
+    """Return a copy whose reports have a finding about what was under way."""
+    changed = replace(cluster, change_caveats=(*cluster.change_caveats, caveat_of(finding)), is_at_rest=True)
+    vars(changed).update({name: value for name, value in vars(cluster).items() if name in ("session", "records")})
+    return changed
+
+
+class Futures:
+    """The states of one cluster for one question."""
+
+    def __init__(
+        self, cluster: Cluster, options: SchedulingOptions, motions: Sequence[Motion], targets: QuestionTargets
+    ) -> None:
+        self._cluster = cluster
+        self._options = options
+        own_motions = set(filter(targets.include, motions))
+        self._continued = tuple(each.subject for each in motions if each in own_motions and each.resumes_controller)
+        self._motions = [motion for motion in motions if motion not in own_motions]
+        self._finished: dict[Guesses, FinishedCluster] = {}
+        if any(motion.resumes_controller for motion in self._motions):
+            self._drop_stuck_workloads()
+
+    def _drop_stuck_workloads(self) -> None:
+        """Only a simulation tells a rollout that goes on from one that has just got stuck."""
+        finished = self._finished_with(self.expected)
+        stuck = [motion for motion in self._motions if motion.resumes_controller and motion.subject in finished.idle]
+        self._motions = [motion for motion in self._motions if motion not in stuck]
+        self._finished = {self.expected: finished}
+
+    @property
+    def uncertain(self) -> list[Motion]:
+        """The operations that only may finish, in the order in which reports name them."""
+        return [motion for motion in self._motions if not motion.is_certain]
+
+    @property
+    def expected(self) -> Guesses:
+        """The guesses to try first. A Job keeps its capacity, so that a pass on most clusters needs no second try."""
+        return frozenset(motion for motion in self.uncertain if motion.kind is not MotionKind.JOB)
+
+    def cluster(self, guesses: Guesses) -> Cluster:
+        """Return a state, with the note on what it assumes."""
+        finish = self._finish(guesses)
+        if not (finish.motions or finish.stalled):
+            return self._present
+        cluster = self._with_objects(self._finished_with(guesses).objects)
+        return with_finding(cluster, assumed_finished(finish.operations)) if finish.motions else cluster
+
+    def race_with(self, run_change: RunChange) -> Finding | None:
+        """Return what goes wrong with a change only if it does not wait, or if other pods get other nodes first."""
+        finish = self._finish(self.expected)
+        if not (rivals := [each for each in finish.motions if each.resumes_controller or each.takes_capacity]):
+            return None
+        finished = self._finished_with(self.expected)
+        afterward = run_change(self._with_objects(finished.objects).session, [])
+        stuck_anyway = {*finished.stuck, *afterward.affected_workloads}
+        at_once = run_change(self._present.session, [finish])
+        if problem := _further_problem(at_once, stuck_anyway, finished.victim_count + len(afterward.evictions)):
+            rivals.sort(key=lambda motion: motion.subject not in at_once.affected_workloads)
+            return competing_motions(rivals, problem)
+        is_tight = slack_of(afterward.simulator) < ENOUGH_SLACK
+        for number in range(1, (self._options.orders or _ORDERS) if is_tight else 1):
+            other = finished_cluster(self._cluster.session, self._options, finish, abs(self._options.seed) + number)
+            result = run_change(self._with_objects(other.objects).session, [])
+            if problem := _further_problem(result, stuck_anyway, len(afterward.evictions)):
+                return deciding_placement(rivals, problem)
+        return None
+
+    def _finish(self, guesses: Guesses) -> Finish:
+        motions = tuple(motion for motion in self._motions if motion.is_certain or motion in guesses)
+        rollouts = (motion for motion in self.uncertain if motion.kind is MotionKind.ROLLOUT and not motion.is_idle)
+        return Finish(self._cluster.records, motions, tuple(motion for motion in rollouts if motion not in guesses))
+
+    def _finished_with(self, guesses: Guesses) -> FinishedCluster:
+        if guesses not in self._finished:
+            self._finished[guesses] = finished_cluster(self._cluster.session, self._options, self._finish(guesses))
+        return self._finished[guesses]
+
+    @cached_property
+    def _present(self) -> Cluster:
+        """The input, in which the controllers of the question's own workloads go on."""
+        return self._with_objects(self._cluster.objects) if self._continued else self._cluster
+
+    def _with_objects(self, objects: Sequence[TopLevel]) -> Cluster:
+        """Return the cluster as if it had been read later. If it was changed after loading, that history stays."""
+        cluster = self._cluster
+        settings = cluster.session.autoscaling
+        loaded_objects = objects if settings.loaded.objects is cluster.objects else settings.loaded.objects
+        loaded = LoadedCluster(loaded_objects, cluster.headers, self._continued)
+        changed = replace(cluster, objects=objects, autoscaling=replace(settings, loaded=loaded), is_at_rest=True)
+        vars(changed)["_similar_session"] = cluster.session
+        return changed
+
+
+def _further_problem(result: SimulationResult, stuck_anyway: Collection[WorkloadKey], victim_count: int) -> str:
+    """Describe a workload that is stuck, or a pod that is preempted, beyond what another simulation has shown."""
+    if stuck := [key for key in result.affected_workloads if key not in stuck_anyway]:
+        return f"{stuck[0].in_words} would not get all its pods"
+    if len(result.evictions) > victim_count:
+        return f"pod {result.evictions[-1].victim} would be preempted"
+    return ""
