@@ -186,6 +186,17 @@ class Session:
             self.scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
             self._other_scheduler = None
 
+    @contextmanager
+    def scheduling_with(self, options: SchedulingOptions) -> Iterator[None]:
+        """Schedule with other options, until the context ends."""
+        own_schedulers = self.scheduler, self._other_scheduler
+        self.scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
+        self._other_scheduler = None
+        try:
+            yield
+        finally:
+            self.scheduler, self._other_scheduler = own_schedulers
+
     def with_scheduler(self, scheduler: Scheduler) -> Session:
         """Return a view of the same cache with another scheduler."""
         session_copy = copy(self)

@@ -6,7 +6,7 @@ A real cluster applies, evicts and schedules concurrently. One simulation shows 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, contextmanager
 from typing import Final
 
 from msgspec import Struct
@@ -221,7 +221,7 @@ def compare_orders(
     if is_proven and not budget.affords(default, cycles):
         return None
     count = budget.take(question.title or "the result", default, cycles, is_roomy=course.is_roomy)
-    orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
+    orders = [spec.order, *(numbered_order(options, number) for number in range(1, count))]
     failures = [Attempt(spec.order, first, first_problem)] if first_problem else []
     has_passed = not failures
     failed_orders = [spec.order] * len(failures)
@@ -272,6 +272,23 @@ def attempts(
             yield Attempt(order, None, error.message)
         else:
             yield Attempt(order, result, question.problem(result))
+
+
+def numbered_order(options: SchedulingOptions, number: int) -> EventOrder:
+    """Return one of the orders after the first. All commands try the same ones, and `--seed` selects others."""
+    return EventOrder(abs(options.seed) + number)
+
+
+@contextmanager
+def in_order(fork: Simulator, number: int) -> Iterator[None]:
+    """Give a fork the races and the score ties of an order. With 0, it keeps those of the cluster that it is from."""
+    if not number:
+        yield
+        return
+    options = fork.session.scheduler.options
+    order = fork.api_state.order = numbered_order(options, number)
+    with fork.session.scheduling_with(options_for_order(options, order)):
+        yield
 
 
 def options_for_order(options: SchedulingOptions, order: EventOrder) -> SchedulingOptions:

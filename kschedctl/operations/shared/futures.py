@@ -21,7 +21,7 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.motion.finish import Finish, FinishedCluster, finished_cluster
 from kschedctl.whatif.motion.question_targets import QuestionTargets
 from kschedctl.whatif.motion.under_way import Motion, MotionKind, find_motions
-from kschedctl.whatif.orders import ENOUGH_SLACK, slack_of
+from kschedctl.whatif.orders import ENOUGH_SLACK, numbered_order, slack_of
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
@@ -109,7 +109,8 @@ class Futures:
             return competing_motions(rivals, problem)
         is_tight = slack_of(afterward.simulator) < ENOUGH_SLACK
         for number in range(1, (self._options.orders or _ORDERS) if is_tight else 1):
-            other = finished_cluster(self._cluster.session, self._options, finish, abs(self._options.seed) + number)
+            order = numbered_order(self._options, number)
+            other = finished_cluster(self._cluster.session, self._options, finish, order)
             result = run_change(self._with_objects(other.objects).session, [])
             if problem := _further_problem(result, stuck_anyway, len(afterward.evictions)):
                 return deciding_placement(rivals, problem)

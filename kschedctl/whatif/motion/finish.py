@@ -158,18 +158,20 @@ class FinishedCluster(Struct, frozen=True):
     victim_count: int
 
 
-def finished_cluster(session: Session, options: SchedulingOptions, finish: Finish, seed: int = 0) -> FinishedCluster:
+def finished_cluster(
+    session: Session, options: SchedulingOptions, finish: Finish, order: EventOrder | None = None
+) -> FinishedCluster:
     """Run the controllers until all has finished or is stuck. What stays pending may get a new node later.
 
     The pending pods of other workloads keep their place in the queue, and so the capacity that they wait for. But
-    they are left pending, because what becomes of them is for the question to show. A `seed` selects another order
-    of events than that of the input.
+    they are left pending, because what becomes of them is for the question to show. Without an `order`, events
+    happen in that of the input.
     """
     store = finish.records.store
     resumed = {motion.subject for motion in (*finish.motions, *finish.stalled) if motion.resumes_controller}
     pending = store.pods_on([""])
     waiting = {pod_key(pod) for pod in pending if resumed.isdisjoint(store.ownership.owner_chain(pod))}
-    order = EventOrder(seed)
+    order = order or EventOrder()
     run = partial(simulate, session.with_autoscaling(None), options_for_order(options, order))
     result = run(SimulationSpec(changes=[finish], order=order))
     places = KeepPlaces.after(result.simulator, waiting)

@@ -22,10 +22,10 @@ ORDERS_OF_A_LOSS: Final = 7
 
 
 def may_differ_in_other_orders(result: SimulationResult, earlier_reads: int = 0) -> bool:
-    """Return whether a trial is worth repeating with another `EventOrder`, but the same choices among tied nodes.
+    """Return whether a trial is worth repeating in another order.
 
     `earlier_reads` is the `read_count` of its order when it began. A trial in which nothing raced, such as the rollout
-    of a StatefulSet, would be repeated step by step.
+    of a StatefulSet, has no pods that compete.
     """
     has_races = result.api_state.order.read_count > earlier_reads
     return has_races and is_worth_repeating(result, passes=True) and not have_no_rivals(result)

@@ -28,7 +28,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import ENOUGH_SLACK
+from kschedctl.whatif.orders import ENOUGH_SLACK, in_order
 from kschedctl.whatif.risks.contest import Contest, Stake
 from kschedctl.whatif.risks.disruption import (
     Disruption,
@@ -399,10 +399,8 @@ class RiskSearch(Generic[T]):
         otherwise_harmed: set[WorkloadKey] = set()
         orders = PlannedOrders()
         while not orders.are_done(runs):
-            with self._fork() as fork:
-                if runs:
-                    fork.api_state.order = EventOrder(len(runs))
-                elif self.repeats.asked != 1:
+            with self._fork() as fork, in_order(fork, len(runs)):
+                if not runs and self.repeats.asked != 1:
                     fork.measure_slack().skips_hopeless_pods = True
                 earlier_reads = fork.api_state.order.read_count
                 result = self._simulate(disruption, fork)

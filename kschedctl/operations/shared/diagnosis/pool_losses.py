@@ -20,19 +20,17 @@ from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import PoolNodeLoss
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.growth.placeholders import harmed_workloads
 from kschedctl.whatif.growth.pools import MeasuredPool
+from kschedctl.whatif.orders import in_order
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
 from kschedctl.workloads.workload import WorkloadKey
 
-_MAX_NODES: Final = 500
 _NODES_IF_FAILING: Final = 30
-_NODES_OF_LARGE_POOL: Final = 10
 
 
 class _LossTrial(Struct, frozen=True):
@@ -40,7 +38,7 @@ class _LossTrial(Struct, frozen=True):
 
     Attributes:
         node: The lost node.
-        seed: The order of events.
+        seed: The number of the order of events.
         blocked: The workloads that lack pods. Those that only lack capacity come first.
         new_nodes: The nodes that autoscalers add.
         is_judged: Whether every displaced pod could be evaluated.
@@ -80,8 +78,8 @@ class PoolLosses:
         self._spare_nodes = SpareNodes(simulator, needs_slack=False)
 
     def report(self, pool: MeasuredPool) -> PoolNodeLoss:
-        """Return the worst loss of a pool's nodes. A large pool loses only those that are likely to be the worst."""
-        nodes = pool.nodes if len(pool.nodes) <= _MAX_NODES else pool.nodes[:_NODES_OF_LARGE_POOL]
+        """Return the worst loss of a pool's nodes. Only a failure lets a large pool skip some."""
+        nodes = pool.nodes
         try_loss = cache(self._try)
         trials: list[_LossTrial] = []
         for done_count, node in enumerate(nodes):
@@ -132,9 +130,9 @@ class PoolLosses:
 
     def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
         loss = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode)
-        with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork:
+        with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork, in_order(fork, seed):
             api_state = fork.api_state
-            api_state.order = EventOrder(seed)
+            earlier_reads = api_state.order.read_count
             api_state.template_daemon_pods = self._daemon_pods
             if is_preview:
                 api_state.autoscaling = replace(api_state.autoscaling, enabled=True)
@@ -150,7 +148,7 @@ class PoolLosses:
                 sorted(blocked.values(), key=lambda entry: not entry.lacks_room),
                 api_state.scale_up.nodes,
                 is_judged=len(blocked) == len(keys),
-                is_tight=may_differ_in_other_orders(result),
+                is_tight=may_differ_in_other_orders(result, earlier_reads),
                 doubts=ranked_doubts(diagnoser.caveats),
                 pinned=frozenset(keys).difference(harmed_workloads(result, except_pinned_to=[node])),
             )
