@@ -15,10 +15,10 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.pool_names import worst_first
+from kschedctl.whatif.orders import in_order
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
@@ -32,7 +32,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 def present_tolerance(losses: PresentLosses) -> FailureTolerance:
     """Return the requirement that no node loss does more harm than today."""
-    tolerance = FailureTolerance(nodes=1, mode=losses.mode, accepts_placeholders=True)
+    tolerance = FailureTolerance(nodes=1, mode=losses.mode)
     failures = (
         replace(failure, pending=tolerance.unaccepted(failure, failure.pending, losses.today.api_state))
         for failure in losses.failures(FailureUnit.NODES)
@@ -95,14 +95,13 @@ def _short_in_other_orders(losses: PresentLosses, nodes: Collection[str]) -> Ite
     for row in worst_first(cluster, [cluster.nodes.row_of[name] for name in nodes])[:MAX_REPEATED_LOSSES]:
         lost = (cluster.nodes.names[row],)
         loss = FatalFailure(lost, (), nodes=lost)
-        for seed in range(1, ORDERS_OF_A_LOSS):
-            with today.fork() as fork:
-                fork.api_state.order = EventOrder(seed)
-                with loss.disruption(losses.mode).trial(fork, measures_slack=True) as result:
-                    pending = tuple(result.unscheduled)
-                    if not (pending or may_differ_in_other_orders(result)):
-                        break
-                    shortages = shortages_by_pod(pending, result.session)
+        disruption = loss.disruption(losses.mode)
+        for number in range(1, ORDERS_OF_A_LOSS):
+            with today.fork() as fork, in_order(fork, number), disruption.trial(fork, measures_slack=True) as result:
+                pending = tuple(result.unscheduled)
+                if not (pending or may_differ_in_other_orders(result)):
+                    break
+                shortages = shortages_by_pod(pending, result.session)
             yield from _short_of_room(replace(loss, pending=pending, shortages=shortages), today.api_state)
 
 

@@ -99,7 +99,7 @@ class FailureTolerance(Struct, frozen=True):
     mode: FailMode = FailMode.GONE
     is_mode_assumed: bool = False
     accepted: Mapping[tuple[FailureUnit, WorkloadKey], int] = {}
-    accepts_placeholders: bool = False
+    accepts_placeholders: bool = True
     except_pinned: bool = False
     elsewhere: frozenset[WorkloadKey] = frozenset()
     unreached: frozenset[str] = frozenset()
@@ -172,7 +172,7 @@ class FailureTolerance(Struct, frozen=True):
 
     def _problem_after(self, failure: FatalFailure, result: SimulationResult) -> str:
         """Describe what a repeat of a failure does beyond what is `accepted`."""
-        if not ((self.accepted or self.except_pinned) and result.unscheduled):
+        if not result.unscheduled:
             return describe_failure(result)
         pods = self.unaccepted(failure, tuple(result.unscheduled), result.api_state)
         return describe_unscheduled(pods) if pods else ""
