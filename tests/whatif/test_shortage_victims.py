@@ -119,3 +119,24 @@ def test_no_order_avoids_a_certain_effect(seed):
                 fork.api_state.order = EventOrder(order)
                 lost = sum(pod.workload == impact.workload for pod in impact.disruption.simulate(fork).unscheduled)
             assert lost >= (len(pods[impact.workload]) if impact.effect is RiskEffect.DOWN else 1), (impact, order)
+
+
+def bystander(cpu, replicas):
+    """Return a full node, on which a displaced pod of 1 cpu must preempt `filler` or `bystander`."""
+    filler = app("filler", "left", cpu=4000 - cpu * replicas)
+    return [*app("urgent", "lost", cpu=1000, pod=HIGH), *filler, *app("bystander", *["left"] * replicas, cpu=cpu)]
+
+
+@pytest.mark.parametrize(("cpu", "is_named"), [(0, False), (100, True)])
+def test_pod_that_frees_nothing_of_what_is_lacking_is_no_victim(cpu, is_named):
+    assert ("bystander" in victims(checked(4000, *bystander(cpu, 1)))) == is_named
+
+
+@pytest.mark.parametrize(("replicas", "may_be_down"), [(1, True), (3, False)])
+def test_workload_is_down_only_if_the_shortage_covers_all_its_pods(replicas, may_be_down):
+    fillers = [obj for index in range(4 - replicas) for obj in app(f"filler-{index}", "left", cpu=1000)]
+    pods = [*app("urgent", "lost", cpu=1000, pod=HIGH), *app("bystander", *["left"] * replicas, cpu=1000), *fillers]
+    result = checked(4000, *pods)
+
+    assert ("bystander" in victims(result)) == may_be_down
+    assert "bystander" in victims(result) | victims(result, "degraded")

@@ -6,7 +6,7 @@ a higher priority may preempt a running pod instead. So one run proves a shortag
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
 from math import ceil, inf
@@ -97,6 +97,16 @@ class _Entrant(Struct, eq=False):
         return pod_count(self.pods) - self.placed_count
 
 
+class _Victims(Struct, frozen=True):
+    """How many running pods of a workload can be preempted, and the least that one of them requests."""
+
+    count: int
+    requests: Floats
+
+    def joined(self, other: _Victims) -> _Victims:
+        return _Victims(self.count + other.count, np.minimum(self.requests, other.requests))
+
+
 class Contest:
     """The competition in one trial, whose fork must stay open while this object is in use."""
 
@@ -121,7 +131,8 @@ class Contest:
     def fewest_running(self) -> dict[WorkloadKey, int]:
         """How many pods each workload keeps in the worst order, unless a proof shows that it loses no more."""
         unsafe = [entrant for entrant in self._entrants if not entrant.is_safe]
-        losses = self._preemptible((entrant, pod_count(entrant.pods)) for entrant in unsafe)
+        victims = self._preemptible((entrant, pod_count(entrant.pods)) for entrant in unsafe)
+        losses = Counter({key: own.count for key, own in victims.items()})
         for entrant in unsafe:
             losses[entrant.workload] += entrant.placed_count
         return {key: max(self._running(key) - count, 0) for key, count in losses.items() if count}
@@ -194,7 +205,8 @@ class Contest:
             return {}  # the pods fit in no order, so they take no capacity from others
         max_priority = max(entrant.record.priority for entrant in short)
         rivals = [*short, *(rival for rival in contenders if rival not in short and _can_lose(rival, max_priority))]
-        preemptible = self._preemptible(self._preemptors(contenders, max_priority), max_priority)
+        victims = self._preemptible(self._preemptors(contenders, max_priority), max_priority)
+        preemptible = Counter({key: own.count for key, own in victims.items()})
         missing = np.sum([entrant.requests * entrant.pending_count for entrant in short], axis=0)
         shortage = SharedShortage(
             self._scarcest_resource(short),
@@ -215,6 +227,8 @@ class Contest:
             if own:  # it need not give up more room than the other workloads lack
                 of_others = missing - sum(entrant.requests * entrant.pending_count for entrant in own_short)
                 may_lose = min(may_lose, max(_pods_to_free(of_others, entrant.requests) for entrant in own))
+            else:
+                may_lose = min(may_lose, _pods_to_free(missing, victims[key].requests))
             stakes[key] = Stake(
                 shortage,
                 wanted=running + unscheduled[key],
@@ -235,30 +249,50 @@ class Contest:
 
     def _preemptible(
         self, preemptors: Iterable[tuple[_Entrant, int]], max_priority: float = inf
-    ) -> Counter[WorkloadKey]:
-        """Count the running pods that each workload can lose, if each preemptor, or at least one, clears a node."""
+    ) -> dict[WorkloadKey, _Victims]:
+        """Return the running pods that each workload can lose, if each preemptor, or at least one, clears a node."""
         table = self._cluster.pods
         able = [(entrant, count) for entrant, count in preemptors if _may_preempt(entrant.record)]
         priorities = table.classes.priority[table.pod_class]
         is_exposed = (table.node >= 0) & ~table.terminating & (priorities <= max_priority)
         is_exposed[[record.id for record in self._records.values()]] = False
-        losses = Counter[WorkloadKey]()
+        victims: dict[WorkloadKey, _Victims] = {}
         for priority in np.unique(priorities[is_exposed]).tolist():
             if not (above := [(entrant, count) for entrant, count in able if entrant.record.priority > priority]):
                 break
-            nodes = np.any([entrant.reachable for entrant, _ in above], axis=0)
+            pod_ids = np.flatnonzero(is_exposed & (priorities == priority))
+            requests = np.column_stack([table.classes.requests[table.pod_class[pod_ids]], np.ones(len(pod_ids))])
+            # Preemption spares a pod that frees nothing of what a preemptor can lack on its node.
+            wanted = np.any([np.outer(entrant.reachable, entrant.requests > 0) for entrant, _ in above], axis=0)
+            frees_some = ((wanted & self._may_run_short)[table.node[pod_ids]] & (requests > 0)).any(axis=1)
             node_count = max(sum(count for _, count in above), 1)
-            hosts = self._hosts_by_workload(np.flatnonzero(is_exposed & (priorities == priority) & nodes[table.node]))
-            losses.update({key: sum(count for _, count in own.most_common(node_count)) for key, own in hosts.items()})
-        return losses
+            for key, indexes in self._by_workload(pod_ids, np.flatnonzero(frees_some)).items():
+                hosts = Counter(table.node[pod_ids[indexes]].tolist())
+                own = _Victims(sum(count for _, count in hosts.most_common(node_count)), requests[indexes].min(axis=0))
+                victims[key] = victims[key].joined(own) if key in victims else own
+        return victims
 
-    def _hosts_by_workload(self, pod_ids: Ints) -> dict[WorkloadKey, Counter[int]]:
-        table = self._cluster.pods
-        hosts: defaultdict[WorkloadKey, Counter[int]] = defaultdict(Counter)
-        for pod_id, row in zip(pod_ids.tolist(), table.node[pod_ids].tolist(), strict=True):
-            if (pod := table.records[pod_id].pod.source) is not None and not is_static_pod(pod):
-                hosts[self._result.api_state.workload_of(pod)][row] += 1
-        return hosts
+    @cached_property
+    def _may_run_short(self) -> Mask:
+        """Bool (N, R + 1), the resources of which a node has less room than all pods that can use it request."""
+        requested = sum(np.outer(each.allowed, each.requests * pod_count(each.pods)) for each in self._entrants)
+        is_short: Mask = requested > self._room_without(self._entrants) - self._preempted_requests()
+        return is_short
+
+    def _preempted_requests(self) -> Floats:
+        """Return the room on each node that only the preemptions of this order have freed."""
+        requests = np.zeros_like(self._allocatable)
+        for victim in self._result.evictions:
+            if (row := self._cluster.nodes.row_of.get(victim.node)) is not None:
+                requests[row] += self._requests(victim.record)
+        return requests
+
+    def _by_workload(self, pod_ids: Ints, indexes: Ints) -> dict[WorkloadKey, list[int]]:
+        """Group some indexes of `pod_ids` by the workloads of those pods."""
+        records = self._cluster.pods.records
+        pods = ((records[pod_ids[index]].pod.source, index) for index in indexes.tolist())
+        workload_of = self._result.api_state.workload_of
+        return group_pairs((workload_of(pod), index) for pod, index in pods if pod and not is_static_pod(pod))
 
     def _regained(self, entrant: _Entrant, full: Mask, preemptible: Collection[WorkloadKey]) -> int:
         """Return how many more pods a workload runs at best, if its pending pods come first."""
