@@ -29,19 +29,25 @@ class LoadedCluster:
 
     Attributes:
         unfinished: The workloads that are in a rollout or being scaled. Every simulation lets them go on.
+        is_at_rest: Whether what was under way in the input has already finished in `objects`.
     """
 
     def __init__(
-        self, objects: Sequence[TopLevel], headers: Sequence[Header] = (), unfinished: Sequence[WorkloadKey] = ()
+        self,
+        objects: Sequence[TopLevel],
+        headers: Sequence[Header] = (),
+        unfinished: Sequence[WorkloadKey] = (),
+        is_at_rest: bool = False,
     ) -> None:
         self.objects = objects
         self.headers = headers
         self.unfinished = unfinished
+        self.is_at_rest = is_at_rest
         self._derived_cache: dict[Hashable, Any] = {}
 
     def __reduce__(self) -> tuple[type[LoadedCluster], tuple[object, ...]]:
         """Pickle without the derived values."""
-        return LoadedCluster, (self.objects, self.headers, self.unfinished)
+        return LoadedCluster, (self.objects, self.headers, self.unfinished, self.is_at_rest)
 
     def cached(self, cache_key: Hashable, build_value: Callable[[], T]) -> T:
         """Build a value once. It may depend on `objects`, the instance types and the node groups."""

@@ -417,9 +417,10 @@ class Cluster(Struct, frozen=True, dict=True):
         current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects, self.headers))
         if enabled == current_settings.enabled and instance_types is None and node_groups is None:
             return self
+        loaded = current_settings.loaded
         autoscaling_settings = replace(
             current_settings,
-            loaded=LoadedCluster(current_settings.loaded.objects, self.headers, current_settings.loaded.unfinished),
+            loaded=LoadedCluster(loaded.objects, self.headers, loaded.unfinished, loaded.is_at_rest),
             enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,
@@ -576,7 +577,7 @@ class Cluster(Struct, frozen=True, dict=True):
         """The current Events and conditions."""
         from kschedctl.simulation.records import Records
 
-        return Records(self.objects, self.headers)
+        return Records(self.objects, self.headers, is_at_rest=self.is_at_rest)
 
     @cached_property
     def gaps(self) -> Gaps:

@@ -117,6 +117,8 @@ def _stall(
     records: Records, component: str, waiting: dict[WorkloadKey, str | None], problem: str, work: Iterable[str | None]
 ) -> Stall | None:
     """Weigh a component's Lease and the times since which objects are `waiting` against the times of its `work`."""
+    if records.is_at_rest and component in (SCHEDULER_LEASE, CONTROLLER_MANAGER_LEASE):
+        return None  # nothing finishes under a stall, and the pods that showed its work may be gone now
     now = records.time.now or 0
     leases = {lease.name: lease.spec for lease in records.store.all(Lease)}
     lease = leases.pop(component, None)

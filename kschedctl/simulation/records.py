@@ -108,10 +108,14 @@ class Records:
     Args:
         objects: The cluster's objects.
         headers: The headers of its inputs, which may say when it was read.
+        is_at_rest: Whether what was under way in the input has already finished in `objects`.
     """
 
-    def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
+    def __init__(
+        self, objects: Sequence[TopLevel], headers: Sequence[Header] = (), *, is_at_rest: bool = False
+    ) -> None:
         self.objects = objects
+        self.is_at_rest = is_at_rest
         self._headers = headers
         self._start_failures: dict[int, tuple[Pod, Record]] = {}
 
@@ -369,7 +373,7 @@ class Records:
 
 def loaded_records(loaded: LoadedCluster) -> Records:
     """Return the records of a cluster before any change. All its simulations share them."""
-    return loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
+    return loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers, is_at_rest=loaded.is_at_rest))
 
 
 def is_from_scheduler(event: Record, pod: Pod) -> bool:

@@ -136,7 +136,7 @@ class Futures:
         cluster = self._cluster
         settings = cluster.session.autoscaling
         loaded_objects = objects if settings.loaded.objects is cluster.objects else settings.loaded.objects
-        loaded = LoadedCluster(loaded_objects, cluster.headers, self._continued)
+        loaded = LoadedCluster(loaded_objects, cluster.headers, self._continued, is_at_rest=True)
         changed = replace(cluster, objects=objects, autoscaling=replace(settings, loaded=loaded), is_at_rest=True)
         vars(changed)["_similar_session"] = cluster.session
         return changed
