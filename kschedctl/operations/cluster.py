@@ -557,7 +557,8 @@ class Cluster(Struct, frozen=True, dict=True):
     def summary(self) -> ClusterSummary:
         """The cluster section of reports, computed once before any new pod is added."""
         change_caveats = [
-            replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
+            replace(caveat, accepted=caveat.accepted or caveat.code in self.allowed_caveats)
+            for caveat in self.change_caveats
         ]
         summary = cluster_summary(self.session.cluster, self.source, change_caveats, self.taken_at, self.changes)
         contexts = {header.origin.context for header in self.headers} - {self.live_context}

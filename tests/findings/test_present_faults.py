@@ -178,8 +178,8 @@ def test_drain_names_the_state_of_a_protected_pod(state):
 def test_drain_doubts_a_young_revision_only_if_a_pdb_counts_on_it(command, min_available, is_doubted):
     *others, new_pod = rollout(0)
     cluster = [*others, patched(new_pod, spec={"nodeName": "b1"}), m.pdb("web", minAvailable=min_available)]
-    caveats = Case(command, cluster).report()["cluster"]["caveats"]
-    assert ("workload-waiting" in [caveat["code"] for caveat in caveats]) == is_doubted
+    assert Case(command, cluster).report()["verdict"] == ("unknown" if is_doubted else "yes")
+    assert Case(f"{command} --allow-caveat workload-waiting", cluster).report()["verdict"] == "yes"
 
 
 @pytest.mark.parametrize(("policy", "is_doubted"), [("IfHealthyBudget", True), ("AlwaysAllow", False)])

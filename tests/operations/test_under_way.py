@@ -160,6 +160,19 @@ def test_plan_is_uncertain_if_it_needs_a_guess(is_ready, expected):
     assert_answer(report, expected)
 
 
+@pytest.mark.parametrize(
+    ("neighbors", "accepted", "verdict"),
+    [
+        (growing(is_ready=False), "under-way", "yes"),
+        (growing(is_ready=False), "workload-unfinished", "yes"),
+        (job("export", hosts(6), age=1), "under-way", "yes"),
+        (job("export", hosts(6), age=1), "workload-waiting", "unknown"),
+    ],
+)
+def test_doubt_is_accepted_by_its_id_or_by_the_one_that_it_had(neighbors, accepted, verdict):
+    assert ask(f"gate --allow-caveat {accepted}", [*WEB, *neighbors], [web(5)])["verdict"] == verdict
+
+
 def test_shrink_does_not_count_surge_pods():
     report = ask("plan --shrink", [*deployment("web", ["a1"]), *surging()])
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight
 from kschedctl.findings.registry import register
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.wording import describe_command
@@ -71,7 +71,7 @@ def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool
     """Return the unknown for a pass that holds only if some operations finish, or only if they do not."""
     first = motions[0]
     condition = f"{'Until' if is_needed else 'Once'} {_awaited_state(first)}"
-    return UNDER_WAY.finding(
+    return _under_way(motions, "workload-waiting" if is_needed else "workload-unfinished").finding(
         f"it depends on {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"{first.doubt}. {condition}, {problem}")],
@@ -82,7 +82,7 @@ def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool
 
 def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
     """Return the unknown for a change that succeeds after some operations, but not alongside them."""
-    return UNDER_WAY.finding(
+    return _under_way(motions, "workload-unfinished").finding(
         f"it must wait for {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"If it starts before that has finished, {problem}")],
@@ -93,7 +93,7 @@ def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
 
 def deciding_placement(motions: Sequence[Motion], problem: str) -> Finding:
     """Return the unknown for a change that fits only if the pods of some operations get the right nodes."""
-    return UNDER_WAY.finding(
+    return _under_way(motions, "workload-unfinished").finding(
         f"it depends on where the pods go in {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"In another order of events, {problem}")],
@@ -108,6 +108,12 @@ def not_finished(motions: Sequence[Motion]) -> Finding:
     evidence = ["With extenders, nothing that is under way is simulated first."]
     keys = [motion.subject for motion in motions]
     return UNDER_WAY.finding(message, keys, evidence=evidence, next_step=_wait_step(motions[0]))
+
+
+def _under_way(motions: Sequence[Motion], former_id: str) -> CheckDefinition:
+    """Return the check. A doubt about rollouts had another id before 0.12.0, which pipelines may accept."""
+    is_about_rollouts = all(motion.resumes_controller for motion in motions)
+    return replace(UNDER_WAY, former_id=former_id) if is_about_rollouts else UNDER_WAY
 
 
 def _operation(motion: Motion) -> str:

@@ -50,7 +50,8 @@ def motions_in(cluster: Cluster) -> list[Motion]:
 
 def with_finding(cluster: Cluster, finding: Finding) -> Cluster:
     """Return a copy whose reports have a finding about what was under way."""
-    changed = replace(cluster, change_caveats=(*cluster.change_caveats, caveat_of(finding)), is_at_rest=True)
+    caveat = caveat_of(finding, cluster.allowed_caveats)
+    changed = replace(cluster, change_caveats=(*cluster.change_caveats, caveat), is_at_rest=True)
     vars(changed).update({name: value for name, value in vars(cluster).items() if name in ("session", "records")})
     return changed
 
@@ -64,7 +65,8 @@ class Futures:
         self._cluster = cluster
         self._options = options
         own_motions = set(filter(targets.include, motions))
-        self._continued = tuple(each.subject for each in motions if each in own_motions and each.resumes_controller)
+        working = (each for each in motions if each.resumes_controller and not each.is_idle)
+        self._continued = tuple(each.subject for each in working if each in own_motions)
         self._motions = [motion for motion in motions if motion not in own_motions]
         self._finished: dict[Guesses, FinishedCluster] = {}
         if any(motion.resumes_controller for motion in self._motions):
