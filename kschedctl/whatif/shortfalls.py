@@ -24,7 +24,7 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.control_plane import controller_manager_stall
+from kschedctl.simulation.control_plane import controller_manager_stall, is_untried
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.recorded_evictions import past_evictions
 from kschedctl.simulation.records import (
@@ -92,7 +92,8 @@ def find_shortfalls(
     bound_pods = (pod for pod in unready_pods if pod.spec.node_name)
     shortfalls = list(filter(None, (bound_pod_shortfall(records, start_rule, pod) for pod in bound_pods)))
     stuck_pods = {pod.full_name for shortfall in shortfalls for pod in shortfall.pods}
-    stuck_pods.update(pod.full_name for pod in unready_pods if not pod.spec.node_name)
+    pending_pods = (pod for pod in unready_pods if not pod.spec.node_name)
+    stuck_pods.update(pod.full_name for pod in pending_pods if not _is_just_created(records, pod))
     stall = controller_manager_stall(records)
     for workload in workloads:
         if stall is not None and key_of(workload) in stall.waiting:
@@ -266,6 +267,12 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
     return Shortfall(
         workload, BlockReason(Stage.CREATE, "pods-missing", None, text, wording=wording), is_certain=False
     )
+
+
+def _is_just_created(records: Records, pod: Pod) -> bool:
+    """Return whether the scheduler has had no time yet to try a pending pod."""
+    age = records.age(pod.metadata.creation_timestamp)
+    return records.time.is_known and age is not None and age <= RETRY_GRACE and is_untried(records, pod)
 
 
 def _was_observed(controller: Workload) -> bool:

@@ -258,6 +258,10 @@ def with_second_pod(change):
     return [*WEB[:3], change(WEB[3]), WEB[4]]
 
 
+def completed(objects):
+    return [patched(objects[0], status={"conditions": [s.condition("Complete", "True", "", age=0)]}), *objects[1:]]
+
+
 BLOCKED = counted_pdb("web", 3, 2, minAvailable=2)
 THROTTLED = "pull QPS exceeded"
 DRAINS = {
@@ -282,6 +286,10 @@ DRAINS = {
     "failed sync": ([*WEB, counted_pdb("web", 3, 2, reason="SyncFailed", minAvailable=2)], "no"),
     "handwritten status": ([*WEB, patched(BLOCKED, metadata={"creationTimestamp": None})], "no"),
     "young Job that an eviction fails": ([*WEB, *job("export", ["a1"], 1, backoffLimit=0)], "export"),
+    "Job that completed after its pods were listed": (
+        [*WEB, *completed(job("export", ["a1"], 60, backoffLimit=0))],
+        "yes",
+    ),
     "old Job that an eviction fails": ([*WEB, *job("export", ["a1"], 60, backoffLimit=0)], "no"),
 }
 
@@ -296,6 +304,14 @@ def test_drain(cluster, expected):
 )
 def test_explain_gives_a_throttled_pull_two_minutes(message, age, verdict):
     assert ask("explain -A", with_second_pod(lambda pod: pulling(pod, message, age)))["verdict"] == verdict
+
+
+@pytest.mark.parametrize(("cpu", "verdict"), [(100, "yes"), (9000, "no")])
+def test_explain_lets_an_ordered_replica_get_its_first_attempt(cpu, verdict):
+    store, *pods = stateful_set("store", hosts(2), replicas=4)
+    new_pod = s.pod("store-2", store, on="", age=0, spec=spec(cpu))
+
+    assert ask("explain -A", [store, *pods, new_pod])["verdict"] == verdict
 
 
 def refused_by_quota(used):

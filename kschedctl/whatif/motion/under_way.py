@@ -32,7 +32,7 @@ from kschedctl.whatif.motion.counts import OutdatedCounts
 from kschedctl.whatif.motion.workloads import WorkloadProgress
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
-from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.job import IdleReason, idle_reason
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import key_of
 
@@ -188,10 +188,12 @@ def _is_evicted(pod: Pod) -> bool:
 def _running_jobs(records: Records) -> Iterator[Motion]:
     """Yield the Jobs that may end soon. One that has run for long without a deadline may run for days."""
     for job in records.store.all(Job):
-        if idle_reason(job) or is_queued(job) or job.metadata.deletion_timestamp:
-            continue
         pods = [pod for pod in records.store.pods_of(job) if not pod.is_terminating]
-        if not (pods and all(_runs_or_starts(records, pod) for pod in pods)):
+        if not pods or job.metadata.deletion_timestamp:
+            continue
+        if idle_reason(job) is IdleReason.COMPLETE:  # its pods were listed before it
+            yield Motion(MotionKind.JOB, job)
+        if idle_reason(job) or is_queued(job) or not all(_runs_or_starts(records, pod) for pod in pods):
             continue
         age = records.age(job.status.start_time or job.metadata.creation_timestamp)
         if deadline := job.spec.active_deadline_seconds or job.spec.template.spec.active_deadline_seconds:
