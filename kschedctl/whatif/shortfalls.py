@@ -64,6 +64,8 @@ from kschedctl.workloads.workload import is_status_outdated, key_of, pod_templat
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
+_FIRST_ATTEMPT_GRACE: Final = 30
+"""Within how many seconds a scheduler that keeps up tries a new pod."""
 
 
 def find_shortfalls(
@@ -272,7 +274,7 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
 def _is_just_created(records: Records, pod: Pod) -> bool:
     """Return whether the scheduler has had no time yet to try a pending pod."""
     age = records.age(pod.metadata.creation_timestamp)
-    return records.time.is_known and age is not None and age <= RETRY_GRACE and is_untried(records, pod)
+    return records.time.is_known and age is not None and age <= _FIRST_ATTEMPT_GRACE and is_untried(records, pod)
 
 
 def _was_observed(controller: Workload) -> bool:
