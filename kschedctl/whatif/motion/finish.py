@@ -164,8 +164,8 @@ def finished_cluster(
     """Run the controllers until all has finished or is stuck. What stays pending may get a new node later.
 
     The pending pods of other workloads keep their place in the queue, and so the capacity that they wait for. But
-    they are left pending, because what becomes of them is for the question to show. Without an `order`, events
-    happen in that of the input.
+    they are left pending, so that the question itself reports on them. Without an `order`, events happen in that
+    of the input.
     """
     store = finish.records.store
     resumed = {motion.subject for motion in (*finish.motions, *finish.stalled) if motion.resumes_controller}
