@@ -165,6 +165,8 @@ def test_plan_is_uncertain_if_it_needs_a_guess(is_ready, expected):
     [
         (growing(is_ready=False), "under-way", "yes"),
         (growing(is_ready=False), "workload-unfinished", "yes"),
+        (surging(is_ready=False), "workload-waiting", "unknown"),
+        (surging(is_ready=False), "workload-unfinished", "unknown"),
         (job("export", hosts(6), age=1), "under-way", "yes"),
         (job("export", hosts(6), age=1), "workload-waiting", "unknown"),
     ],

@@ -67,11 +67,12 @@ def assumed_finished(motions: Sequence[Motion]) -> Finding:
     return replace(finding, asides=finding.evidence)
 
 
-def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool) -> Finding:
+def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool, blocks_eviction: bool) -> Finding:
     """Return the unknown for a pass that holds only if some operations finish, or only if they do not."""
     first = motions[0]
     condition = f"{'Until' if is_needed else 'Once'} {_awaited_state(first)}"
-    return _under_way(motions, "workload-waiting" if is_needed else "workload-unfinished").finding(
+    former_id = ("workload-waiting" if blocks_eviction else "") if is_needed else "workload-unfinished"
+    return _under_way(motions, former_id).finding(
         f"it depends on {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"{first.doubt}. {condition}, {problem}")],
@@ -80,9 +81,9 @@ def deciding_motions(motions: Sequence[Motion], problem: str, *, is_needed: bool
     )
 
 
-def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
+def competing_motions(motions: Sequence[Motion], problem: str, *, stops_only_them: bool) -> Finding:
     """Return the unknown for a change that succeeds after some operations, but not alongside them."""
-    return _under_way(motions, "workload-unfinished").finding(
+    return _under_way(motions, "workload-unfinished" if stops_only_them else "").finding(
         f"it must wait for {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"If it starts before that has finished, {problem}")],
@@ -93,7 +94,7 @@ def competing_motions(motions: Sequence[Motion], problem: str) -> Finding:
 
 def deciding_placement(motions: Sequence[Motion], problem: str) -> Finding:
     """Return the unknown for a change that fits only if the pods of some operations get the right nodes."""
-    return _under_way(motions, "workload-unfinished").finding(
+    return UNDER_WAY.finding(
         f"it depends on where the pods go in {_operations(motions)}",
         [motion.subject for motion in motions],
         evidence=[as_sentence(f"In another order of events, {problem}")],
@@ -111,7 +112,11 @@ def not_finished(motions: Sequence[Motion]) -> Finding:
 
 
 def _under_way(motions: Sequence[Motion], former_id: str) -> CheckDefinition:
-    """Return the check. A doubt about rollouts had another id before 0.12.0, which pipelines may accept."""
+    """Return the check. Two doubts about rollouts had other ids before 0.12.0, which pipelines may accept.
+
+    Those are a PDB that counts on new pods, and later pods that would not fit. A change that needs the capacity of a
+    rollout was a failure, which no former id may turn into a pass.
+    """
     is_about_rollouts = all(motion.resumes_controller for motion in motions)
     return replace(UNDER_WAY, former_id=former_id) if is_about_rollouts else UNDER_WAY
 

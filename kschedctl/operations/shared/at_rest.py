@@ -40,11 +40,13 @@ class Standing(NamedTuple):
         severity: Orders a yes, an unknown and a no.
         problem: Why it is no yes, as a clause.
         cost: What a plan costs, or the nodes that it keeps.
+        blocks_eviction: Whether all that fails is an eviction.
     """
 
     severity: int
     problem: str = ""
     cost: float = 0
+    blocks_eviction: bool = False
 
     @classmethod
     def of(cls, findings: Collection[Caveat], blocked: Sequence[Blocked] = (), *, fails: bool = False) -> Standing:
@@ -53,7 +55,8 @@ class Standing(NamedTuple):
         doubts = [finding for finding in findings if finding.is_open]
         clauses = ((finding.reason or finding.message).removesuffix(".") for finding in (*blockers, *doubts))
         problem = predicted_state(blocked[0]) if blocked else next(clauses, "the answer is no")
-        return cls(_FAILS if fails or blockers else _IS_UNCERTAIN if doubts else _PASSES, problem)
+        severity = _FAILS if fails or blockers else _IS_UNCERTAIN if doubts else _PASSES
+        return cls(severity, problem, blocks_eviction={entry.stage for entry in blocked} == {"evict"})
 
     @classmethod
     def of_report(cls, report: Any) -> Standing:
@@ -188,5 +191,7 @@ class _Answers(Generic[R]):
         motions = self._in_order(better ^ worse)
         outcome = self._outcomes[worse]
         problem = outcome.problem if outcome.severity > self._outcomes[better].severity else "this plan lacks nodes"
-        doubt = deciding_motions(motions, problem, is_needed=motions[0] in better)
+        doubt = deciding_motions(
+            motions, problem, is_needed=motions[0] in better, blocks_eviction=outcome.blocks_eviction
+        )
         return self._ask(with_finding(self._futures.cluster(better), doubt), observer)
