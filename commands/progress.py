@@ -1,16 +1,19 @@
-"""Progress on stderr, on a terminal only."""
+"""Progress on stderr: bars on a terminal, and elsewhere one line for each long phase."""
 
 from __future__ import annotations
 
 import os
+import signal
 import sys
+import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.observer import Observer
 
+from .messages import print_stderr
 from .options import ReportOptions
 from .output import StderrObserver
 
@@ -18,13 +21,47 @@ if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
 
 _MAX_BARS: Final = 4
+_SECONDS_OF_SILENCE: Final = 30
 
 
 @contextmanager
 def progress_observer(options: ReportOptions) -> Iterator[Observer]:
-    """Yield an observer that shows progress bars if stderr is a terminal."""
+    """Yield an observer that shows progress, unless the user has asked for quiet."""
     with ExitStack() as stack:
-        yield _ProgressBars(options, stack) if not options.quiet and sys.stderr.isatty() else StderrObserver(options)
+        if options.quiet:
+            yield StderrObserver(options)
+        else:
+            yield _ProgressBars(options, stack) if sys.stderr.isatty() else _ProgressLines(options, stack)
+
+
+class _ProgressLines(StderrObserver):
+    """An observer for logs. At intervals, until `stack` ends, it names the current phase unless it already has.
+
+    It uses a timer because a phase may report only its start, and no thread because the process forks.
+    """
+
+    def __init__(self, options: ReportOptions, stack: ExitStack) -> None:
+        super().__init__(options)
+        self._latest: tuple[str, int, int | None] = ("", 0, None)
+        self._printed_phases: set[str] = set()
+        has_signals = hasattr(signal, "SIGALRM") and threading.current_thread() is threading.main_thread()
+        if has_signals and signal.getsignal(signal.SIGALRM) is signal.SIG_DFL:
+            stack.callback(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, self._print_phase))
+            stack.callback(signal.setitimer, signal.ITIMER_REAL, 0)
+            signal.setitimer(signal.ITIMER_REAL, _SECONDS_OF_SILENCE, _SECONDS_OF_SILENCE)
+
+    def progress(self, what: str, done: int, total: int | None) -> None:
+        """Remember the current phase."""
+        self._latest = what, done, total
+
+    def _print_phase(self, *_: object) -> None:
+        what, done, total = self._latest
+        if what in self._printed_phases:
+            return
+        self._printed_phases.add(what)
+        count = f" ({done} of {total})" if total else f" ({done} so far)" if done else ""
+        with suppress(RuntimeError):  # the signal has interrupted another write to stderr
+            print_stderr(f"{what}{count}" if what else "reading and simulating the input", "still working")
 
 
 class _ProgressBars(StderrObserver):

@@ -62,6 +62,25 @@ def test_progress_is_shown_only_on_a_terminal_and_not_by_forks(monkeypatch, stre
 
 
 @pytest.mark.parametrize(
+    ("quiet", "lines"), [(False, ["still working: drains (2 of 7)", "still working: Searching for fixes"]), (True, [])]
+)
+def test_long_phase_prints_one_line_without_a_terminal(capsys, monkeypatch, request, quiet, lines):
+    watchdog = signal.signal(signal.SIGALRM, signal.SIG_DFL)
+    request.addfinalizer(lambda: signal.signal(signal.SIGALRM, watchdog))
+    timers = []
+    monkeypatch.setattr(signal, "setitimer", lambda _, seconds, interval=0: timers.append(seconds))
+
+    with progress_observer(ReportOptions(quiet=quiet)) as observer:
+        for phase in [("drains", 2, 7), ("drains", 5, 7), ("Searching for fixes", 0, None)]:
+            observer.progress(*phase)
+            if timers:
+                signal.raise_signal(signal.SIGALRM)
+
+    assert capsys.readouterr().err.splitlines() == lines
+    assert (timers, signal.getsignal(signal.SIGALRM)) == ([] if quiet else [30, 0], signal.SIG_DFL)
+
+
+@pytest.mark.parametrize(
     ("variables", "no_color", "expected"),
     [
         ({}, False, (True, 100)),
