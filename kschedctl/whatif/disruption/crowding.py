@@ -11,7 +11,6 @@ from functools import cached_property
 from typing import Final
 
 import numpy as np
-from msgspec import Struct
 
 from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.scheduler.cache.pod_class import PodClass
@@ -20,40 +19,10 @@ from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.disruption.feasible_nodes import FeasibleNodes
 
 _ROUNDING: Final = 1 + 1e-9
 """Amounts are summed as floats, which cannot overflow. A rounding error must count against the proof."""
-
-
-class FeasibleNodes(Struct, frozen=True):
-    """Where a pod could be scheduled now.
-
-    Attributes:
-        pod_class: The pod.
-        mask: bool (N,), the nodes that pass all filters but spreading.
-        domains: int64 (N,), each node's domain of its hard spread constraint, if it has one.
-        eligible_domains: bool (D,), the domains of which any may be the only one that the constraint allows.
-    """
-
-    pod_class: PodClass
-    mask: Mask
-    domains: Ints | None = None
-    eligible_domains: Mask | None = None
-
-    @property
-    def count(self) -> int:
-        """The number of nodes in the domain that has the fewest."""
-        if self.domains is None or self.eligible_domains is None:
-            return int(np.count_nonzero(self.mask))
-        by_domain = np.bincount(self.domains[self.mask], minlength=len(self.eligible_domains))
-        return int(by_domain[self.eligible_domains].min())
-
-    def rows_by_domain(self, is_left: Mask) -> list[Ints]:
-        """Return the rows of each domain among those that are left, bool (N,)."""
-        rows = (self.mask & is_left).nonzero()[0]
-        if self.domains is None or self.eligible_domains is None:
-            return [rows]
-        return [rows[self.domains[rows] == domain] for domain in self.eligible_domains.nonzero()[0]]
 
 
 class Crowding:

@@ -8,6 +8,7 @@ show that the other pods are too small to take them all.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from functools import cached_property
 from typing import Final
@@ -23,15 +24,12 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.scheduler.framework.scoring import run_score_plugins
-from kschedctl.scheduler.plugins import affinity_counts, spread_counts
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.scheduler.plugins.resource_fast_path import ResourceTable
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
@@ -45,10 +43,15 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
 from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
-from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.whatif.disruption.crowding import Crowding, FeasibleNodes
+from kschedctl.whatif.disruption.crowding import Crowding, may_conflict
+from kschedctl.whatif.disruption.feasible_nodes import (
+    FeasibleNodes,
+    affects_one_node,
+    excludes_only_own_node,
+    feasible_nodes,
+)
 from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.workloads import replica_count
@@ -78,9 +81,6 @@ _KNOWN_CONTROLLERS: Final = frozenset(
     )
 )
 """These neither add nor remove a replica because a node is lost. Any other controller turns the proof off."""
-_PER_NODE: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)
-_ALSO_PER_NODE: Final = (affinity_counts.PLUGIN_NAME, "NodeVolumeLimits", "VolumeBinding", "VolumeZone")
-"""These read other nodes only for topology keys and unbound PVCs, which the proof does not cover."""
 _MAX_CROWDING_PODS: Final = 250
 """More pods, as of a zone, take long to learn about and hardly ever pass."""
 _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
@@ -92,10 +92,14 @@ class _Replacement(Struct, frozen=True):
     Attributes:
         feasible: The nodes that it fits on now. None if the proof does not apply to it.
         completes_drain: Whether it avoids cordoned nodes, and counts for the PDBs as the old pod did.
+        keeps_labels: Whether it has the old pod's labels, apart from those that are copied from the node.
+        pod: The replacement, if the proof applies to it.
     """
 
     feasible: FeasibleNodes | None = None
     completes_drain: bool = False
+    keeps_labels: bool = False
+    pod: AdmittedPod | None = None
 
 
 class SpareNodes:
@@ -103,8 +107,9 @@ class SpareNodes:
 
     The proof covers replicas that are created at once and that only resources, host ports, node constraints,
     anti-affinity between nodes and one hard spread constraint can keep pending. So it does the pods of a settled
-    StatefulSet with their own bound PVCs, unless their node stays unreachable. It does not cover other PVCs, devices,
-    pod groups, quotas, hooks, required pod affinity, extenders or custom plugins and controllers.
+    StatefulSet with their own bound PVCs, unless their node stays unreachable. Quotas must admit all new pods at once.
+    The proof does not cover other PVCs, devices, pod groups, hooks, required pod affinity, extenders or custom plugins
+    and controllers.
 
     Args:
         simulator: A settled cluster, which must not change while this object is in use.
@@ -172,8 +177,10 @@ class SpareNodes:
         )
         if not are_plain or self._pending_priorities is None or (pod := self._next_pod(deployment)) is None:
             return False
+        if not self._fit_quotas([(pod, replicas)]):
+            return False
         spare = feasible.count if (feasible := self._nodes_for(pod)) else 0
-        if (needed_nodes := self._needed_nodes(replicas)) is not None and spare >= needed_nodes:
+        if (needed_nodes := self._needed_nodes(replicas, self._pending_count)) is not None and spare >= needed_nodes:
             return True
         if feasible and not self._pending_priorities:
             spare = self._crowding.slots(feasible)
@@ -186,6 +193,12 @@ class SpareNodes:
         if api_state.autoscaling.enabled and not may_add_nodes and is_rolling_update(deployment):
             needed_slots = max(needed_slots, resolve_fenceposts(deployment, replicas)[0])
         return len(pods) == replicas and spare >= needed_slots and self._takes_their_slots(pod, pods)
+
+    def _fit_quotas(self, pods: Sequence[tuple[AdmittedPod, int]]) -> bool:
+        """Return whether the quotas admit some numbers of new pods, even if no old one is gone yet."""
+        ledger = self._simulator.session.quotas
+        limited = [(pod, count) for pod, count in pods if ledger.quotas_in(pod.namespace)]
+        return not (any(ledger.block_reason(pod) for pod, _ in limited) or ledger.exceeded_limits(limited))
 
     def _takes_their_slots(self, new_pod: AdmittedPod, pods: Sequence[Pod]) -> bool:
         """Return whether a new pod fits exactly wherever an old one leaves, so that the spare slots stay as many."""
@@ -222,8 +235,12 @@ class SpareNodes:
 
     def _next_pod(self, deployment: Deployment) -> AdmittedPod | None:
         """Return a pod of the next revision, if the proofs apply to it."""
-        (template_pod,) = expand_deployment(with_changed_template(deployment), desired_count=1).pods
-        pod = self._simulator.session.admit(template_pod)
+        session = self._simulator.session
+        expansion = expand_deployment(with_changed_template(deployment), desired_count=1)
+        if session.quotas.object_block_reason(deployment.namespace, expansion.others):
+            return None
+        (template_pod,) = expansion.pods
+        pod = session.admit(template_pod)
         if not (isinstance(pod, AdmittedPod) and self._is_independent(template_pod)):
             return None
         return None if template_pod.spec.node_name or self._simulator.informer.pod_creation.hooks.selects(pod) else pod
@@ -255,7 +272,7 @@ class SpareNodes:
         return self._displaced[key]
 
     def _rescheduled(self, pods: Sequence[Pod], lost_nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
-        replaced = self._among_many_nodes(pods, len(lost_nodes))
+        replaced = self._among_many_nodes(pods, lost_nodes)
         return self._in_free_capacity(pods, lost_nodes) if replaced is None and not self._needs_slack else replaced
 
     @cached_property
@@ -266,41 +283,68 @@ class SpareNodes:
         classes = self._simulator.session.cluster.pods.classes
         return None if priorities and classes.has_priority_below(max(priorities)) else len(priorities)
 
-    def _needed_nodes(self, lost_nodes: int) -> int | None:
+    def _pending_rivals(self, lost_nodes: Sequence[str]) -> int | None:
+        """Return how many pending pods may take a node from the replacements, or None if no proof holds."""
+        return 0 if lost_nodes and self._pending_count != 0 and self._only_wait_for_room else self._pending_count
+
+    @cached_property
+    def _only_wait_for_room(self) -> bool:
+        """Whether no pending pod can gain from the loss or drain of a node, which leaves the others only fuller."""
+        if self._pending_priorities is None:
+            return False
+        cluster = self._simulator.session.cluster
+        with self._simulator.fork(without=self.inert_pods) as fork:
+            fork.settle()
+        if any(pod.placed for pod in fork.tasks):
+            return False
+        classes = {pod.record.pod_class.index: pod.record.pod_class for pod in fork.tasks if pod.record}
+        across_nodes = [own for own in cluster.pods.classes.since(0) if not excludes_only_own_node(own, cluster)]
+        return all(
+            _is_indifferent_to_other_nodes(pending)
+            and not any(may_conflict(pending, other, cluster.copied_labels) for other in across_nodes)
+            for pending in classes.values()
+        )
+
+    def _needed_nodes(self, lost_nodes: int, pending_rivals: int | None) -> int | None:
         """Return how many feasible nodes a pod needs if it can lose that many. None if no number is enough."""
         # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
         lost_nodes += ENOUGH_SLACK
-        if lost_nodes >= self._simulator.session.cluster.present.count or self._pending_count is None:
+        if lost_nodes >= self._simulator.session.cluster.present.count or pending_rivals is None:
             return None
-        return lost_nodes + self._pending_count
+        return lost_nodes + pending_rivals
 
-    def _among_many_nodes(self, pods: Sequence[Pod], failed_nodes: int) -> list[tuple[Pod, _Replacement]] | None:
+    def _among_many_nodes(self, pods: Sequence[Pod], lost: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
         """Return the replacements if each has so many feasible nodes that their capacity does not matter."""
-        if (needed_nodes := self._needed_nodes(failed_nodes + len(pods))) is None:
+        if (needed := self._needed_nodes(len(lost) + len(pods), self._pending_rivals(lost))) is None:
             return None
-        return self._replaced_pods(pods, lambda feasible: all(nodes.count >= needed_nodes for nodes in feasible))
+        return self._replaced_pods(pods, lost, lambda feasible: all(nodes.count >= needed for nodes in feasible))
 
-    def _in_free_capacity(self, pods: Sequence[Pod], nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
+    def _in_free_capacity(self, pods: Sequence[Pod], lost: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
         """Return the replacements if none can be crowded out by the others."""
-        if len(pods) > _MAX_CROWDING_PODS or (pending_count := self._pending_count) is None:
+        if len(pods) > _MAX_CROWDING_PODS or (pending_count := self._pending_rivals(lost)) is None:
             return None
-        lost_rows = [self._simulator.session.cluster.nodes.row_of[node] for node in nodes]
+        lost_rows = [self._simulator.session.cluster.nodes.row_of[node] for node in lost]
         return self._replaced_pods(
-            pods, lambda feasible: self._crowding.leaves_a_node_for_each(feasible, lost_rows, pending_count)
+            pods, lost, lambda feasible: self._crowding.leaves_a_node_for_each(feasible, lost_rows, pending_count)
         )
 
     def _replaced_pods(
-        self, pods: Sequence[Pod], are_enough: Callable[[Sequence[FeasibleNodes]], bool]
+        self, pods: Sequence[Pod], lost: Sequence[str], are_enough: Callable[[Sequence[FeasibleNodes]], bool]
     ) -> list[tuple[Pod, _Replacement]] | None:
         """Return each pod with its replacement, if the proofs apply to all and their feasible nodes `are_enough`."""
-        if (records := _bound_records(pods, self._simulator.session.cluster)) is None:
+        cluster = self._simulator.session.cluster
+        if (records := _bound_records(pods, cluster)) is None:
             return None
         classes = [record.pod_class for record in records]
         kinds = [(own.index, *pod.metadata.annotations.items()) for pod, own in zip(pods, classes, strict=True)]
 
         def may_fit() -> bool:
-            feasible = [self._best_guess(kind, own) for kind, own in zip(kinds, classes, strict=True)]
-            return all(feasible) and are_enough(list(filter(None, feasible)))
+            guesses = [self._best_guess(kind, own) for kind, own in zip(kinds, classes, strict=True)]
+            feasible = list(filter(None, guesses))
+            known = (self._replacements[kind] for kind in kinds if kind in self._replacements)
+            if len(lost) == 1 and not self._pending_rivals(lost) and all(own.keeps_labels for own in known):
+                feasible = [nodes.after_leaving(cluster.nodes.row_of[lost[0]]) for nodes in feasible]
+            return all(guesses) and are_enough(feasible)
 
         # Learning about the replacements costs nearly as much as the trial, so a guess must pass first.
         if not (may_fit() and all(self._is_independent(pod) or self._is_settled_replica(pod) for pod in pods)):
@@ -311,6 +355,9 @@ class SpareNodes:
             one_per_owner = {pod.metadata.owner_references: kind for kind, pod in unknown.items()}
             self._learn({kind: unknown.pop(kind) for kind in one_per_owner.values()})
         if was_guess and not may_fit():
+            return None
+        counts = Counter(kinds).items()
+        if not self._fit_quotas([(pod, count) for kind, count in counts if (pod := self._replacements[kind].pod)]):
             return None
         return [(pod, self._replacements[kind]) for pod, kind in zip(pods, kinds, strict=True)]
 
@@ -333,7 +380,6 @@ class SpareNodes:
             and not any(volume.persistent_volume_claim or volume.ephemeral for volume in pod.spec.volumes)
             and not tolerates_forever(pod.spec, UNREACHABLE_NO_EXECUTE)
             and not is_replaced_after_termination(pod, self._simulator.api_state.find)
-            and not self._simulator.session.quotas.quotas_in(pod.namespace)
         )
 
     def _is_settled_replica(self, pod: Pod) -> bool:
@@ -350,7 +396,6 @@ class SpareNodes:
             == set(desired_ordinals(stateful_set)[: len(replicas) + 1])
             and not outdated_pods(stateful_set, (), api_state.pods_of)
             and all(map(api_state.is_available, replicas))
-            and not session.quotas.quotas_in(pod.namespace)
             and all(
                 not use.ephemeral
                 and (claim := api_state.find(PersistentVolumeClaim, use.key.name, pod.namespace))
@@ -386,7 +431,7 @@ class SpareNodes:
             fork.settle()
             if len(fork.tasks) > len(pending_pods) or fork.api_state.evictions or admission_of(fork.controllers):
                 return None
-            priorities = [pod.priority for pod in pending_pods if pod and _affects_one_node(pod, session.cluster)]
+            priorities = [pod.priority for pod in pending_pods if pod and affects_one_node(pod, session.cluster)]
         return priorities if len(priorities) == len(pending_pods) else None
 
     def _learn(self, pod_by_kind: dict[Hashable, Pod]) -> None:
@@ -410,12 +455,15 @@ class SpareNodes:
                 continue
             if framework is None or pod.source is None or not (feasible := self._nodes_for(pod)):
                 continue
+            changed_labels = pod.labels.items() ^ pod_by_kind[kind].metadata.labels.items()
             self._replacements[kind] = _Replacement(
                 feasible,
                 framework.runs_plugin_at("NodeUnschedulable", ExtensionPoint.FILTER)
                 and not is_tolerated(pod.spec.tolerations, _CORDON, allow_comparison=True)
-                and pod.labels == pod_by_kind[kind].metadata.labels
+                and not changed_labels
                 and api_state.becomes_ready(pod.source),
+                keeps_labels=all(key in session.cluster.copied_labels for key, _ in changed_labels),
+                pod=pod,
             )
 
     def _nodes_for(self, pod: AdmittedPod) -> FeasibleNodes | None:
@@ -425,7 +473,7 @@ class SpareNodes:
         with session.cluster.fork():
             record = session.cluster.add_pod(pod)
             feasible = feasible_nodes(framework, record, session)
-            return feasible if feasible and feasible.count and self._can_be_scored(framework, record) else None
+            return feasible if feasible and feasible.mask.any() and self._can_be_scored(framework, record) else None
 
     def _can_be_scored(self, framework: Framework, pod: PodRecord) -> bool:
         """Rule out a scoring error, which comes from the profile or from the pod's preferences for nodes."""
@@ -449,10 +497,15 @@ def _bound_records(pods: Sequence[Pod], cluster: ClusterState) -> list[PodRecord
     return [by_key[pod_key(pod)] for pod in pods] if all(pod_key(pod) in by_key for pod in pods) else None
 
 
-def _affects_one_node(pod: PodRecord, cluster: ClusterState) -> bool:
-    """Return whether scheduling a pod can make no node but its own infeasible, other than through spreading."""
-    return not pod.pod.spec.pod_group and all(
-        cluster.nodes.column(term.topology_key).is_unique for term in pod.pod_class.terms.required_anti
+def _is_indifferent_to_other_nodes(pod_class: PodClass) -> bool:
+    """Return whether a pod's fit on a node depends only on that node, and it stays away from a drained one."""
+    spec = pod_class.spec
+    return not (
+        pod_class.terms.required
+        or spec.claim_names
+        or spec.resource_claims
+        or any(rule.when_unsatisfiable == DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints)
+        or is_tolerated(spec.tolerations, _CORDON, allow_comparison=True)
     )
 
 
@@ -462,35 +515,3 @@ def _ignores_revisions(spec: PodSpec) -> bool:
     return not has_label_keys and all(
         rule.when_unsatisfiable != DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints
     )
-
-
-def feasible_nodes(framework: Framework, pod: PodRecord, session: Session) -> FeasibleNodes | None:
-    """Return the nodes that pass all filters but spreading, or None if the proofs do not apply to a pod."""
-    cluster = session.cluster
-    if pod.pod_class.terms.required or not _affects_one_node(pod, cluster) or framework.pre_enqueue(pod, cluster):
-        return None
-    if evaluation := session.scheduler.filter_if_ordinary(pod, cluster):
-        return FeasibleNodes(pod.pod_class, evaluation.feasible_mask)
-    phase = framework.run_pre_filter_plugins(pod, cluster)
-    spreads: Sequence[spread_counts.HardConstraintCounts] = phase.states.get(spread_counts.PLUGIN_NAME) or ()
-    if phase.status is not None or phase.nodes is not None or len(spreads) > 1:
-        return None
-    if spreads:
-        phase.skipped.add(spread_counts.PLUGIN_NAME)
-    if not all(
-        plugin.name in phase.skipped or plugin.name in _ALSO_PER_NODE or plugin.spec.reads in _PER_NODE
-        for plugin in framework.plugins_at(ExtensionPoint.FILTER)
-    ):
-        return None
-    filters = framework.run_filter_plugins(pod, phase, Rows(cluster), row_mask=cluster.present.mask)
-    is_feasible = cluster.present.mask & (filters.codes == 0)
-    if filters.has_errors:
-        return None
-    if not spreads:
-        return FeasibleNodes(pod.pod_class, is_feasible)
-    (spread,) = spreads
-    domain_count = np.count_nonzero(spread.eligible_domains)
-    if domain_count < max(spread.constraint.min_domains, 1) or spread.constraint.max_skew <= 0:
-        return None  # not even the emptiest domain is certain to be allowed
-    codes = spread.constraint.column.codes
-    return FeasibleNodes(pod.pod_class, is_feasible & spread.eligible, codes, spread.eligible_domains)

@@ -7,7 +7,7 @@ a higher priority may preempt a running pod instead. So one run proves a shortag
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from math import ceil, inf
 from typing import Final
@@ -25,7 +25,8 @@ from kschedctl.scheduler.plugins import spread_counts
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.disruption.crowding import Crowd, Crowding, may_conflict
-from kschedctl.whatif.disruption.spare_nodes import feasible_nodes
+from kschedctl.whatif.disruption.feasible_nodes import feasible_nodes
+from kschedctl.whatif.risks.returning_victims import surely_rescheduled
 from kschedctl.whatif.risks.rivalry import has_races_beyond_nodes
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -98,13 +99,18 @@ class _Entrant(Struct, eq=False):
 
 
 class _Victims(Struct, frozen=True):
-    """How many running pods of a workload can be preempted, and the least that one of them requests."""
+    """How many running pods of a workload can be preempted, and the least that one of them requests.
+
+    `samples` has one pod of each kind.
+    """
 
     count: int
     requests: Floats
+    samples: tuple[PodRecord, ...]
 
     def joined(self, other: _Victims) -> _Victims:
-        return _Victims(self.count + other.count, np.minimum(self.requests, other.requests))
+        requests = np.minimum(self.requests, other.requests)
+        return _Victims(self.count + other.count, requests, (*self.samples, *other.samples))
 
 
 class Contest:
@@ -132,7 +138,7 @@ class Contest:
         """How many pods each workload keeps in the worst order, unless a proof shows that it loses no more."""
         unsafe = [entrant for entrant in self._entrants if not entrant.is_safe]
         victims = self._preemptible((entrant, pod_count(entrant.pods)) for entrant in unsafe)
-        losses = Counter({key: own.count for key, own in victims.items()})
+        losses = self._lasting_losses(victims)
         for entrant in unsafe:
             losses[entrant.workload] += entrant.placed_count
         return {key: max(self._running(key) - count, 0) for key, count in losses.items() if count}
@@ -206,7 +212,7 @@ class Contest:
         max_priority = max(entrant.record.priority for entrant in short)
         rivals = [*short, *(rival for rival in contenders if rival not in short and _can_lose(rival, max_priority))]
         victims = self._preemptible(self._preemptors(contenders, max_priority), max_priority)
-        preemptible = Counter({key: own.count for key, own in victims.items()})
+        preemptible = self._lasting_losses(victims)
         missing = np.sum([entrant.requests * entrant.pending_count for entrant in short], axis=0)
         shortage = SharedShortage(
             self._scarcest_resource(short),
@@ -233,7 +239,7 @@ class Contest:
                 shortage,
                 wanted=running + unscheduled[key],
                 fewest=max(running - may_lose, 0),
-                most=running + sum(self._regained(entrant, short[entrant], preemptible) for entrant in own_short),
+                most=running + sum(self._regained(entrant, short[entrant], victims) for entrant in own_short),
                 unmoved=running - placed,
                 competing=placed + sum(entrant.pending_count for entrant in own_short),
                 pending_share=max((shares[entrant.record.priority] for entrant in own), default=0),
@@ -268,9 +274,18 @@ class Contest:
             node_count = max(sum(count for _, count in above), 1)
             for key, indexes in self._by_workload(pod_ids, np.flatnonzero(frees_some)).items():
                 hosts = Counter(table.node[pod_ids[indexes]].tolist())
-                own = _Victims(sum(count for _, count in hosts.most_common(node_count)), requests[indexes].min(axis=0))
+                most = sum(count for _, count in hosts.most_common(node_count))
+                samples = {table.pod_class[pod_id]: table.records[pod_id] for pod_id in pod_ids[indexes].tolist()}
+                own = _Victims(most, requests[indexes].min(axis=0), tuple(samples.values()))
                 victims[key] = victims[key].joined(own) if key in victims else own
         return victims
+
+    def _lasting_losses(self, victims: Mapping[WorkloadKey, _Victims]) -> Counter[WorkloadKey]:
+        """Return how many preempted pods of each workload may stay pending."""
+        kinds = {key: [(record, own.count) for record in own.samples] for key, own in victims.items()}
+        rivals = [(self._records[pods[0]], pod_count(pods)) for pods in self._groups]
+        returning = surely_rescheduled(self._result, kinds, rivals)
+        return Counter({key: own.count for key, own in victims.items() if key not in returning})
 
     @cached_property
     def _may_run_short(self) -> Mask:

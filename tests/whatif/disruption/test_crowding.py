@@ -20,6 +20,7 @@ from tests.support.builders import profile, session
 from tests.support.cases import labeled, parsed
 from tests.support.check_clusters import app, running
 
+ANY_TAINT = [{"operator": "Exists", "effect": "NoSchedule"}]
 FILLS_NODES = profile(
     pluginConfig=[{"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}]
 )
@@ -56,6 +57,7 @@ def random_cluster(rng):
     zones = {f"n{index}": "ab"[index % 2] for index in range(rng.randint(3, 7))}
     free = {name: rng.choice([2000, 3000, 4000]) for name in zones}
     objects = [m.storage_class()]
+    used_cpu = 500
     for name, zone in zones.items():
         node = labeled(m.node(name, zone, free[name]), {"disk": rng.choice(["ssd", "ssd", "hdd"])})
         node["status"]["allocatable"]["pods"] = rng.choice(["4", "110", "110"])
@@ -65,19 +67,25 @@ def random_cluster(rng):
         fitting = [node for node in zones if free[node] >= cpu]
         hosts = rng.sample(fitting, min(rng.randint(1, 3), len(fitting)))
         free |= {host: free[host] - cpu for host in hosts}
+        used_cpu += cpu * len(hosts)
         rules = [m.one_per_node(name), m.one_per_node("app0"), m.zone_spread(name), {"nodeSelector": {"disk": "ssd"}}]
-        spec = m.pod_spec(cpu, **(rng.choice(rules) if rng.random() < 0.3 else {}))
+        spec = m.pod_spec(cpu, **(rng.choice([*rules, m.zone_spread(name)]) if rng.random() < 0.4 else {}))
         spec = with_port(spec) if rng.random() < 0.05 else spec
         if rng.random() < 0.3:
             objects += running(m.stateful_set(name, len(hosts), spec, zonal=True), *hosts, zones=zones)
         else:
             objects += running(m.deployment(name, len(hosts), spec), *hosts)
+    if rng.random() < 0.4:
+        objects.append(m.quota({"requests.cpu": f"{used_cpu + rng.choice([-500, 0, 800, 9000])}m"}))
+    if rng.random() < 0.4:
+        rules = [{}, {"priority": 5}, m.zone_spread("app0"), m.one_per_node("app0"), {"tolerations": ANY_TAINT}]
+        objects += app("waiting", "", cpu=rng.choice([1500, 2900, 3900]), pod=rng.choice(rules))
     return list(zones), objects
 
 
 def test_proven_trials_pass_in_the_simulation(sample_size):
     outcomes = Counter()
-    for seed in range(sample_size(400, at_least=30)):
+    for seed in range(sample_size(400, at_least=60)):
         rng = random.Random(seed)
         names, objects = random_cluster(rng)
         simulator = settled(objects, config=rng.choice([None, FILLS_NODES]), tie_break=TieBreak.RANDOM, seed=seed)
@@ -108,6 +116,10 @@ def small(count, cpu):
     return app("small", *["n0"] * count, cpu=cpu)
 
 
+def huge(**fields):
+    return app("huge", "", cpu=3000, pod=fields)
+
+
 def stores(limit):
     zones = dict.fromkeys(("n0", "n1"), "a")
     sets = (m.stateful_set(name, 1, m.pod_spec(100), zonal=True) for name in ("db", "queue"))
@@ -123,7 +135,8 @@ REPELLING = app("small", "n0", cpu=1, pod=m.one_per_node("large"))
 CASES = {
     "small pods fill one node": (2, [*LARGE, *small(3, 300)], True),
     "small pods could fill both": (2, [*LARGE, *small(4, 300)], False),
-    "a pending pod could take the other": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=3000)], False),
+    "a pending pod gains nothing from the loss": (2, [*LARGE, *small(3, 300), *huge()], True),
+    "a pending pod could take the other": (2, [*LARGE, *small(3, 300), *huge(**m.zone_spread("huge"))], False),
     "no node could take the pending pod": (2, [*LARGE, *small(3, 300), *app("huge", "", cpu=9000)], True),
     "a small pod repels only its own kind": (
         1,

@@ -13,6 +13,7 @@ from tests.support.extenders import extender, with_extenders
 
 ALL = "failure drain deletion rollout"
 WEB = app("web", "n0")
+ANY_TAINT = [{"operator": "Exists"}]
 SPREAD = m.zone_spread("web")["topologySpreadConstraints"]
 
 
@@ -54,11 +55,21 @@ CASES = {
     "no node may be lost": (6, WEB, "deletion rollout"),
     "enough nodes": (7, WEB, ALL),
     "second replica": (7, app("web", "n0", "n0"), "deletion rollout"),
-    "pending pod": (7, [*WEB, *huge()], "deletion rollout"),
+    "pending pod that only waits for room": (7, [*WEB, *huge()], ALL),
+    "pending pod that a loss may unblock": (7, [*WEB, *huge(**m.zone_spread("huge"))], "deletion rollout"),
+    "pending pod that may use a drained node": (7, [*WEB, *huge(tolerations=ANY_TAINT)], "deletion rollout"),
     "inert pod": (7, [*WEB, *app("huge", "", cpu=9000, pod={"priority": 5})], ALL),
-    "pending preemptor": (16, [*WEB, *huge(priority=5)], ""),
+    "pending preemptor": (16, [*WEB, *huge(priority=5)], "failure drain"),
+    "pending preemptor that a loss may unblock": (16, [*WEB, *huge(priority=5, **m.zone_spread("huge"))], ""),
     "pending pod repels from a zone": (16, [*WEB, *huge(**term("podAntiAffinity", m.ZONE))], ""),
-    "smallest zone has six nodes": (13, web_with(**m.zone_spread("web")), "deletion rollout"),
+    "own zone has six nodes": (12, web_with(**m.zone_spread("web")), "deletion rollout"),
+    "only the other zone has six nodes": (13, web_with(**m.zone_spread("web")), ALL),
+    "own zone exceeds maxSkew": (15, app("web", "n0", "n2", "n4", pod=m.zone_spread("web")), ALL),
+    "own zone exceeds maxSkew, and the other has six nodes": (
+        13,
+        app("web", "n0", "n2", pod=m.zone_spread("web")),
+        "deletion rollout",
+    ),
     "smallest zone has seven nodes": (14, web_with(**m.zone_spread("web", minDomains=2)), ALL),
     "too few zones": (16, web_with(**m.zone_spread("web", minDomains=3)), ""),
     "two constraints": (16, web_with(topologySpreadConstraints=[*SPREAD, SPREAD[0] | {"topologyKey": "pool"}]), ""),
@@ -70,7 +81,14 @@ CASES = {
     "other scheduler": (16, web_with(schedulerName="other"), ""),
     "ephemeral volume": (16, [m.storage_class(), *web_with(volumes=[m.EPHEMERAL_VOLUME])], ""),
     "emptyDir": (16, web_with(volumes=[{"name": "tmp", "emptyDir": {}}]), ALL),
-    "quota": (16, [*WEB, m.quota({"pods": "9"})], ""),
+    "quota with room": (16, [*WEB, m.quota({"pods": "2"})], ALL),
+    "full quota": (16, [*WEB, m.quota({"pods": "1"})], ""),
+    "quota that needs a missing limit": (16, [*WEB, m.quota({"limits.cpu": "9"})], ""),
+    "quota without room for a ReplicaSet": (
+        16,
+        [*WEB, m.quota({"count/replicasets.apps": "1"})],
+        "failure drain deletion",
+    ),
     "strict PDB": (16, [*WEB, m.pdb("web", minAvailable=1)], "failure deletion rollout"),
     "tolerates the cordon": (
         16,
