@@ -15,6 +15,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.controllers import is_recreated
 
@@ -100,4 +101,4 @@ class RemovalProof:
                 return name
         remove_nodes(plan.api_state, [node for node in plan.api_state.nodes if node.name in plan.nodes])
         self.session = self._loaded.with_objects(plan.simulator.objects(), self._options)
-        return nodes[-1] if any(self._survival.fatal_failures(Simulator.attach(self.session))) else None
+        return nodes[-1] if any(fatal_failures(Simulator.attach(self.session), self._survival)) else None

@@ -32,6 +32,7 @@ from kschedctl.sources.redaction.names import NameMapper
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.changes.patch_formats import Original
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.workloads import replacement_pods
 from kschedctl.workloads.claim_cleanup import owned_generated_claims
 from kschedctl.workloads.stateful_set import pod_ordinal
@@ -127,7 +128,7 @@ def fatal(
     """Return the failures that a cluster does not survive. One that cannot be tested is fatal to all `tasks`."""
     return [
         replace(failure, failed=(failure.skip_reason,), pending=tuple(tasks)) if failure.skip_reason else failure
-        for failure in self.fatal_failures(Simulator.attach(session))
+        for failure in fatal_failures(Simulator.attach(session), self)
     ]
 
 

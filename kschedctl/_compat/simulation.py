@@ -34,6 +34,7 @@ from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.workloads import Expansion, Workload
 from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
 
@@ -67,7 +68,7 @@ def fatal_losses(
 ) -> Iterator[FatalFailure]:
     """Yield the failures that a cluster does not survive."""
     survival = FailureTolerance(nodes=at_once) if unit is FailureUnit.NODES else FailureTolerance(zones=at_once)
-    return survival.fatal_failures(Simulator.attach(session), observer, workers)
+    return LossJudge(Simulator.attach(session), survival.mode, observer).failures(survival, workers)
 
 
 def why_of(task: TrackedPod) -> str:

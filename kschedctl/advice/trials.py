@@ -152,11 +152,10 @@ class Trials:
 
     def in_order(self, simulation: FailedSimulation, failure: Attempt, steps: Steps = ()) -> FailedSimulation:
         """Return a copy of a simulation that always runs in the order of a failed attempt, whose result is cached."""
-        unordered = simulation.unordered or simulation.question
-        ordered = Question(partial(_run_in_order, unordered, failure.order))
+        ordered = in_order_of_events(simulation, failure.order)
         if failure.result is not None:
-            self._results[ordered, self._cache_key(steps)] = failure.result
-        return replace(simulation, question=ordered, unordered=unordered)
+            self._results[ordered.question, self._cache_key(steps)] = failure.result
+        return ordered
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
         """Return the question's inputs with the changes of some steps."""
@@ -170,6 +169,12 @@ class Trials:
     def _cache_key(self, steps: Steps) -> str:
         """Identify steps by their changes, so that steps which differ only in wording share a trial."""
         return repr([change_entry(self.question.definitions.as_sent(change)) for change in changes_of(steps)])
+
+
+def in_order_of_events(simulation: FailedSimulation, order: EventOrder) -> FailedSimulation:
+    """Return a copy of a simulation that always runs in one order."""
+    unordered = simulation.unordered or simulation.question
+    return replace(simulation, question=Question(partial(_run_in_order, unordered, order)), unordered=unordered)
 
 
 def _run_in_order(

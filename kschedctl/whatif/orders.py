@@ -215,7 +215,7 @@ def compare_orders(
     if not (spec.order.was_read or course.has_races or _varies_ties(options)):
         return None  # nothing raced, so each order would repeat the first one step by step
     budget = budget or OrderBudget(options.orders)
-    default = _ORDERS_WITH_PREEMPTION if course.has_evictions else DEFAULT_ORDERS
+    default = default_orders(has_evictions=course.has_evictions)
     cycles = question.setup_cycles + _run_cycles(course, session)
     is_proven = course.is_uniform and not (question.setup_cycles or question.reads_placement)
     if is_proven and not budget.affords(default, cycles):
@@ -249,9 +249,17 @@ def compare_orders(
         return None
     if not failures or failures[0].order != failed_orders[0]:
         failures = list(attempts(question, session, options, spec, failed_orders[:1]))
-    # Only a question that has turned out to depend on the order pays for more than the repeats.
-    spare_runs = 4 * count if options.orders or _affordable_runs(course, session) >= _MIN_RUNS_FOR_FIX else 0
-    return OrderComparison(question, orders, failed_orders, failures[0], spare_runs)
+    return OrderComparison(question, orders, failed_orders, failures[0], spare_runs(course, session, options, count))
+
+
+def default_orders(*, has_evictions: bool) -> int:
+    """Return how many orders a tight simulation gets if a verdict rests on it."""
+    return _ORDERS_WITH_PREEMPTION if has_evictions else DEFAULT_ORDERS
+
+
+def spare_runs(course: Course, session: Session, options: SchedulingOptions, order_count: int) -> int:
+    """Return how many more simulations a question that depends on the order may take in a search for a fix."""
+    return 4 * order_count if options.orders or _affordable_runs(course, session) >= _MIN_RUNS_FOR_FIX else 0
 
 
 def attempts(

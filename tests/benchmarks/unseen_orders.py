@@ -22,6 +22,7 @@ from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.node_planning.present_safety import failing_elsewhere, present_tolerance
 from kschedctl.whatif.node_planning.removal_check import without_nodes
 from kschedctl.whatif.orders import options_for_order
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, RestartCheck
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 
@@ -48,7 +49,7 @@ def failures(session, failing_pools, removed=(), change=None, seeds=SEEDS):
         with without_nodes(result.simulator, removed) as after:
             if not result.succeeds:
                 yield "the drains"
-            elif failure := next(tolerance.fatal_failures(after), None):
+            elif failure := next(fatal_failures(after, tolerance), None):
                 yield f"{failure.pending[0].workload.full_name} without {failure.failed[0]}"
             elif restart := restarts.first_broken(after):
                 yield restart.text

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from kschedctl.objects.meta import TopLevel
+from kschedctl.observer import SILENT
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import load_configuration
@@ -20,6 +21,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from tests.support.builders import Data, made, node, pod
 
@@ -96,9 +98,10 @@ def run(
     return simulate(Session(objects(cluster), configuration), SchedulingOptions(**options), plan, inspector=inspector)
 
 
-def fatal_losses(unit, session, at_once, *more, **options):
+def fatal_losses(unit, session, at_once, observer=SILENT, **options):
     """The failures of so many nodes or zones that a cluster does not survive."""
-    return FailureTolerance(**{unit.value: at_once}).fatal_failures(Simulator.attach(session), *more, **options)
+    tolerance = FailureTolerance(**{unit.value: at_once})
+    return LossJudge(Simulator.attach(session), tolerance.mode, observer).failures(tolerance, **options)
 
 
 def without_controllers(session, loop):

@@ -195,4 +195,4 @@ def test_progress_is_reported_during_failure_trials():
 
     result = run([node(f"n{i}") for i in range(40)])
     assert list(fatal_losses(FailureUnit.NODES, settled_session(result), 1, Told())) == []
-    assert reported == [("failures", 0, 40), ("failures", 16, 40), ("failures", 32, 40)]
+    assert reported == [("node losses", done_count, 40) for done_count in range(40)]

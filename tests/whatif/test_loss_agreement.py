@@ -2,6 +2,8 @@
 
 import pytest
 
+from kschedctl.whatif.orders import DEFAULT_ORDERS
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import labeled
@@ -66,3 +68,71 @@ def test_capacity_tries_every_node_of_a_large_pool(pod_count, expected):
     (pool,) = ask("capacity --orders 1", [*nodes, *pods])["pools"]
 
     assert pool["nodeLoss"]["survives"] is expected
+
+
+def packed(node_count, large, small):
+    """If the small pods of n0 come early, they spread over the nodes that the large ones need."""
+    nodes = [m.node("n0", cpu=16000), *(m.node(f"n{index + 1}") for index in range(node_count))]
+    return [*nodes, *app("large", *["n0"] * large, cpu=3000), *app("small", *["n0"] * small, cpu=1300)]
+
+
+@pytest.mark.parametrize(
+    ("cluster", "verdict"),
+    [(packed(4, 3, 3), "no"), (packed(3, 1, 3), "unknown"), (packed(7, 3, 3), "yes")],
+    ids=["most orders", "few orders", "no order"],
+)
+def test_loss_that_passes_in_the_first_order_is_judged_by_the_others(cluster, verdict):
+    gate = ask("gate --survive nodes=1 --fail-mode gone", cluster)
+    (pool,) = ask("capacity", cluster)["pools"]
+    risks = ask("check --fail-on degraded --fail-mode gone", cluster)["risks"]
+    lasting = [risk for risk in risks if risk["event"] == "node-loss" and risk["effect"] != "interrupted"]
+
+    assert ask("gate --survive nodes=1 --fail-mode gone --orders 1", cluster)["verdict"] == "yes"
+    assert gate["verdict"] == verdict
+    assert any(risk["likelihood"] != "possible" for risk in lasting) == (verdict == "no")
+    assert bool(lasting) == (verdict != "yes")
+    assert (pool["nodeLoss"]["survives"], pool["nodeLoss"]["dependsOnOrder"]) == (
+        verdict == "yes",
+        verdict == "unknown",
+    )
+    assert [entry["workload"]["name"] for entry in gate["blocked"]] == ["large"] * (verdict == "no")
+
+
+def test_fix_for_a_loss_that_fails_in_most_orders_makes_the_gate_pass():
+    command = "gate --survive nodes=1 --fail-mode gone"
+    cluster = [*KINDS, *packed(4, 3, 3)]
+    failed = cli.ask_json(f"{command} --save-fix fix.yaml", cluster, exit_codes=cli.ANY_VERDICT).report
+    fixed = cli.ask_json(f"{command} --changes fix.yaml", cluster, exit_codes=cli.ANY_VERDICT).report
+
+    assert (failed["verdict"], failed["fixes"][0]["proof"], fixed["verdict"]) == ("no", "passes", "yes")
+
+
+def test_release_is_repeated_once_for_all_tight_losses(monkeypatch):
+    orders = []
+    rebuilt = LossJudge.rebuilt
+    monkeypatch.setattr(LossJudge, "rebuilt", lambda judge, number: orders.append(number) or rebuilt(judge, number))
+    nodes = [m.node(f"n{index}") for index in range(4)]
+    cluster = [*nodes, *app("web", *["n0", "n1", "n2", "n3"] * 2, cpu=1000)]
+    release = m.deployment("api", 2, m.pod_spec(1000))
+
+    report = ask("gate -f api.json --survive nodes=1 --fail-mode gone --jobs 1", cluster, api=release)
+
+    assert (report["verdict"], orders) == ("yes", list(range(1, DEFAULT_ORDERS)))
+
+
+@pytest.mark.parametrize(("spare_cpu", "is_named"), [(4000, False), (100, True)])
+def test_preempted_pod_that_surely_fits_elsewhere_is_no_victim(spare_cpu, is_named):
+    """Only `cache` may use the spare nodes. `api` can preempt it or `batch`."""
+    pool = [labeled(m.node(name), SSD) for name in ("n1", "n2", "n3")]
+    high = {"priorityClassName": "high", "priority": 100, "nodeSelector": SSD}
+    pods = [
+        *app("api", "n1", cpu=3000, pod=high),
+        *app("batch", "n2", cpu=3000, pod={"nodeSelector": SSD}),
+        *app("cache", "n3", cpu=1100),
+    ]
+    spare_nodes = [m.node(f"spare{index}", cpu=spare_cpu) for index in range(4)]
+
+    risks = ask("check --fail-mode gone", [m.priority_class("high", 100), *pool, *spare_nodes, *pods])["risks"]
+
+    victims = {risk["workload"]["name"] for risk in risks if risk["effect"] == "down" and "n1" in risk["targets"]}
+    assert victims == {"batch", *["cache"] * is_named}

@@ -10,6 +10,7 @@ from kschedctl.whatif.orders import Course, Question, attempts, compare_orders, 
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.likelihood import RiskImpact, merged_orders
+from kschedctl.whatif.risks.loss_judge import is_failure
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.support import manifests as m
 from tests.support.builders import node, session
@@ -136,9 +137,12 @@ def test_all_tight_trials_are_repeated_the_tightest_first(slacks, titles):
     ("runs", "expected"),
     [
         ([{"a": 2}, {"a": 1}], {("a", 1): "certain"}),
-        ([{"a": 0}, {}], {("a", 0): "possible"}),
+        ([{}, {"a": 0}], {("a", 0): "possible"}),
+        ([{"a": 0}, {}, {}], {("a", 0): "likely"}),
+        ([{}, {"a": 0}, {"b": 0}, {}], {("a", 0): "possible", ("b", 0): "possible"}),
+        ([{}, {"a": 0}, {"b": 0}], {("a", 0): "likely", ("b", 0): "possible"}),
         ([{"a": 0}, {"a": 0}, {}], {("a", 0): "likely"}),
-        ([{"a": 0}, {"a": 1}], {("a", 0): "possible", ("a", 1): "certain"}),
+        ([{"a": 1}, {"a": 0}], {("a", 0): "possible", ("a", 1): "certain"}),
         ([{"a": 0}, {"b": 0}, {"b": 0}, {"c": 0}], {("a", 0): "possible", ("b", 0): "likely", ("c", 0): "possible"}),
         ([{"a": 0, "c": 1}, {"b": 0, "c": 1}], {("a", 0): "likely", ("b", 0): "possible", ("c", 1): "certain"}),
     ],
@@ -150,4 +154,5 @@ def test_likelihood_of_a_risk(runs, expected):
         [RiskImpact(name, loss, RiskEffect.DEGRADED if pods else RiskEffect.DOWN, pods) for name, pods in run.items()]
         for run in runs
     ]
-    assert {(impact.workload, impact.running): impact.likelihood for impact in merged_orders(impacts)} == expected
+    merged = merged_orders(impacts, is_failure, lambda _: True)
+    assert {(impact.workload, impact.running): impact.likelihood for impact in merged} == expected

@@ -13,6 +13,7 @@ from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 from tests.support import cli
 from tests.support import manifests as m
@@ -206,7 +207,7 @@ def test_drain_in_several_waves_is_settled():
 def test_easy_failures_are_not_simulated():
     simulator = Simulator.attach(session(nodes(40), *(web(f"n{i}", 3, **spread(ZONE)) for i in range(40))))
     with max_calls(40_000):
-        assert not list(FailureTolerance(nodes=1).fatal_failures(simulator))
+        assert not list(fatal_failures(simulator, FailureTolerance(nodes=1)))
 
 
 @pytest.mark.parametrize("node_count", [2, 12])

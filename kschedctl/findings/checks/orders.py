@@ -117,6 +117,8 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
     """Report a failure that the cluster survives only in the default mode."""
     if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
         return
+    from kschedctl.whatif.risks.fail_modes import fatal_only_if_unreachable  # slow to import
+
     if disruptions.restarted is None:
         if failure := _failure_of_question(disruptions):
             yield _needs_deleted_node(failure, Weight.UNKNOWN)
@@ -125,8 +127,8 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
         with disruptions.result.simulator.fork() as fork:
             if weight is Weight.NOTE:  # the verdict does not rest on what autoscalers assume in these trials
                 fork.api_state.scale_up.unmodeled = []
-            failure = disruptions.survival.fatal_only_if_unreachable(
-                fork, is_survived=disruptions.is_survived, workloads=workloads
+            failure = fatal_only_if_unreachable(
+                fork, disruptions.survival, is_survived=disruptions.is_survived, workloads=workloads
             )
         if failure:
             yield _needs_deleted_node(failure, weight)
@@ -151,6 +153,8 @@ def _cloud_nodes(api_state: ApiState) -> frozenset[str]:
 
 def _failure_of_question(disruptions: Disruptions) -> FatalFailure | None:
     """Return a failure that depends on the mode. A change answers only for node failures that did not before it."""
+    from kschedctl.whatif.risks.fail_modes import fatal_only_if_unreachable  # slow to import
+
     api_state = disruptions.result.api_state
     reach = disruptions.reach
     tolerance = replace(
@@ -159,15 +163,15 @@ def _failure_of_question(disruptions: Disruptions) -> FatalFailure | None:
     workloads = set(map(api_state.workload_of, api_state.pods)) if reach else None
     while True:
         with disruptions.result.simulator.fork() as fork:
-            failure = tolerance.fatal_only_if_unreachable(
-                fork, is_survived=disruptions.is_survived, workloads=workloads
+            failure = fatal_only_if_unreachable(
+                fork, tolerance, is_survived=disruptions.is_survived, workloads=workloads
             )
         if failure is None or failure.zones or reach is None or workloads is None:
             return failure
         tolerance = replace(tolerance, zones=0)
         for key in sorted({pod.workload for pod in failure.pending}):
-            if not tolerance.fatal_only_if_unreachable(
-                reach.impact.before.simulator, is_survived=True, workloads={key}
+            if not fatal_only_if_unreachable(
+                reach.impact.before.simulator, tolerance, is_survived=True, workloads={key}
             ):
                 return replace(failure, pending=tuple(pod for pod in failure.pending if pod.workload == key))
             workloads.remove(key)

@@ -51,6 +51,7 @@ from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
 from kschedctl.whatif.growth.usable_nodes import UsableNodes
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -114,7 +115,7 @@ def _overview(
         caveats.extend(caveat for caveat in checked.cluster.caveats if caveat.code != NO_REQUESTS.id)
 
     pools = pools_of(simulator.session.cluster, simulator.api_state)
-    pool_losses = PoolLosses(cluster, simulator, question.fail_mode, observer)
+    pool_losses = PoolLosses(cluster, LossJudge.after(settled, question.fail_mode, observer), observer)
     losses = {pool.name: pool_losses.report(pool) for pool in pools if not tests_fix}
     growing = {workload.key for workload in search.workloads}
     surviving = {name for name, loss in losses.items() if loss.of_movable_pods.survives}

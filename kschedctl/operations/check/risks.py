@@ -282,6 +282,7 @@ class ClusterRisks:
             pool=self._pool,
             fail_on=None if self._is_review else self._fail_on,
             is_open=self._is_open,
+            is_expected=self._is_expected,
         )
 
     def _is_open(self, impact: RiskImpact[BlockedWorkload]) -> bool:

@@ -42,6 +42,7 @@ from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
@@ -118,18 +119,19 @@ class Baseline(Struct, frozen=True, dict=True):
             check_expectations, self.expectations, result, self.release, observer=self.observer, workers=self.workers
         )
         if self._context is None:
-            return check(inputs), None
+            return with_other_orders(check(inputs)), None
         impact = Impact(self._context.result, result)
         if not self.judges_change:
             # No verdict rests on this comparison, so a large cluster gets it in one order of events.
             options = replace(inputs.options, orders=1) if is_too_large(result) else inputs.options
             comparison = Comparison(impact, replace(inputs, options=options), self._results)
             marked = (comparison.marked(each) if each.rule in _CAPACITY_RULES else each for each in check(inputs))
-            return list(map(own_violations_first, marked)), comparison
+            return with_other_orders(list(map(own_violations_first, marked))), comparison
         comparison = Comparison(impact, inputs, self._results, impact.retried | self._required_keys)
         # Any omitted violation might be a new one.
         results = check(replace(inputs, spared_nodes=comparison.reach.spared_nodes), max_findings=None)
-        return [only_own_violations(comparison.marked(each)) for each in results], comparison
+        own_results = [only_own_violations(comparison.marked(each)) for each in results]
+        return with_other_orders(own_results, comparison), comparison
 
     def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
         """Return the blockers and unknowns that the baseline has too, unless an unknown is about the change."""

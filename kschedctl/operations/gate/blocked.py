@@ -96,6 +96,7 @@ def _blocked_by_losses(
         counts = {part.workload: part.pods for part in own}
         entries = list(blocked_pods(part.task for part in own if part.task))
         if index < _MAX_DIAGNOSED_LOSSES and any(entry.reasons for entry in entries):
-            entries[:0] = blocked_by_loss(baseline.cluster, result, failed, baseline.expectations.fail_mode)
+            settled = outcome.settled or result
+            entries[:0] = blocked_by_loss(baseline.cluster, settled, failed, baseline.expectations.fail_mode)
         for entry in (entry for entry in entries if entry.workload in counts):
             yield replace(entry, during=event, pod_count=counts[entry.workload])

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
 from kschedctl.advice.sources.placement_steps import placement_steps
-from kschedctl.advice.trials import without_preemption
+from kschedctl.advice.trials import in_order_of_events, without_preemption
 from kschedctl.causes.base import named
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.scenario_orders import without_trials
@@ -26,6 +26,7 @@ from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FatalFailure
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.upgradable import run_upgrade
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
@@ -76,6 +77,7 @@ def scenario_advice(
         elif result is not first:  # nothing is excused, so the first failures are enough
             inputs = changed.inputs(trial.release)
             results = check_expectations(expectations, result, trial.release, inputs, max_findings=_MAX_TRIALS)
+            results = with_other_orders(results)
         failed = [outcome for outcome in results if not outcome.passed]
         simulations = list(_release_simulations(main, failed, result))
         # Failures and drains are worked on once the release itself completes, and the headroom last.
@@ -170,8 +172,10 @@ def _disruption_simulations(
         else:
             disruption = Disruption.loss_of(names, result.api_state, expectations.fail_mode)
         simulation = FailedSimulation(Question(disruption.after_changes))
+        if outcome.settled is not None:
+            simulation = in_order_of_events(simulation, outcome.settled.spec.order)
         if violation.failed and expectations.except_pinned:
-            failure = FatalFailure(names, (), nodes=tuple(disruption.nodes(result.simulator)))
+            failure = FatalFailure(names, nodes=tuple(disruption.nodes(result.simulator)))
             simulation = replace(simulation, counts=partial(_is_movable, failure, result))
         yield simulation
 

@@ -8,7 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.findings.subjects import RepeatedQuestion
-from kschedctl.operations.shared.orders import repeat_question
+from kschedctl.operations.shared.orders import repeat_question, with_order_fix
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.baseline import only_own_violations
@@ -47,10 +47,10 @@ def repeat_scenario(
     outcomes: Sequence[ExpectationResult],
     comparison: Comparison | None = None,
 ) -> Iterator[RepeatedQuestion]:
-    """Repeat the release, and the drains and failures that the cluster came through narrowly.
+    """Repeat the release, and the drains that the cluster came through narrowly.
 
-    `first` and `outcomes` are the results in the order of the input. With a `comparison`, only what the change
-    makes worse is a doubt.
+    `first` is the result in the order of the input, and `outcomes` come from `with_other_orders`. With a
+    `comparison`, only what the change makes worse is a doubt.
     """
     session = inputs.base_session
     options = inputs.options
@@ -77,6 +77,8 @@ def repeat_scenario(
         reads_placement = any(outcome.rule in _PLACEMENT_RULES for outcome in outcomes)
         question = Question(problem=problem, reads_placement=reads_placement)
         yield repeat_question(question, session, options, first.spec, first)
+    for outcome in outcomes:
+        yield from _repeated_losses(outcome, inputs)
     if not passes:
         return
     if comparison is not None:  # the first order has shown nothing worse, but another may have
@@ -85,15 +87,24 @@ def repeat_scenario(
         yield from _repeat_trials(outcome, inputs, len(first.tasks), comparison)
 
 
+def _repeated_losses(outcome: ExpectationResult, inputs: ScenarioInputs) -> Iterator[RepeatedQuestion]:
+    """Report the losses that depend on the order. One that fails the expectation gets the scenario's own fixes."""
+    for comparison, is_shared in outcome.loss_doubts:
+        if is_shared or not outcome.passed:
+            yield RepeatedQuestion(comparison, is_shared=is_shared)
+        else:
+            yield with_order_fix(comparison, inputs.base_session, inputs.options, inputs.spec)
+    if outcome.judge is not None and all(is_shared for _, is_shared in outcome.loss_doubts):
+        yield RepeatedQuestion(cuts=outcome.judge.cuts)
+
+
 def _repeat_trials(
     outcome: ExpectationResult, inputs: ScenarioInputs, setup_cycles: int, comparison: Comparison | None
 ) -> Iterator[RepeatedQuestion]:
     """Repeat the tight trials of one expectation, until one makes its result uncertain."""
     budget = OrderBudget(inputs.options.orders)
     is_shared = partial(comparison.shares_doubt, outcome) if comparison else None
-    for trial in outcome.tight_trials:
-        if comparison is not None and not comparison.needs_repeats(outcome, trial):
-            continue
+    for trial in outcome.tight_trials if comparison is None or comparison.reach.nodes else ():
         question = replace(trial, setup_cycles=setup_cycles)
         repeats = repeat_question(
             question, inputs.base_session, inputs.options, inputs.spec, budget=budget, is_shared=is_shared

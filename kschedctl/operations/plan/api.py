@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace as replace_change
+from functools import partial
 from typing import BinaryIO
 
 from msgspec.structs import replace
@@ -44,6 +45,7 @@ from kschedctl.operations.shared.at_rest import Standing, answer_at_rest
 from kschedctl.operations.shared.fixes.counted_nodes import node_fixes
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.orders import repeat_losses
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.plan.build import plan_report
@@ -60,11 +62,12 @@ from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.growth.pools import copies_within_limits
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.joined_pools import with_joined_pools, without_new_architectures
-from kschedctl.whatif.node_planning.mix_trials import order_trials
+from kschedctl.whatif.node_planning.mix_trials import planned_trial
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog, catalog_for_cluster
 from kschedctl.whatif.node_planning.present_safety import accepting_zonal_volumes, already_failing
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads.controllers import is_recreated
 
@@ -203,6 +206,7 @@ def _plan(
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
     if not node_plan.meets_requirements:
         _require_all_types(type_file)
+    losses = node_plan.losses or LossJudge.after(planned, question.fail_mode, observer)
 
     def build_report(repeated: RepeatedQuestion) -> NodePlan:
         header = prepared.checked(
@@ -221,17 +225,16 @@ def _plan(
             changes=prepared.change_texts,
         )
         if node_plan.meets_requirements:
-            report = with_pools(report, prepared, planned, question.fail_mode, observer)
+            report = with_pools(report, prepared, planned, losses, observer)
         safety = PlanSafety(already_failing=named_workloads(already_failing(tolerance)))
         report = with_scope(replace(report, safety=safety), planned, tolerance)
         return replace(report, fixes=_new_node_fixes(node_plan, catalog, report.cluster.caveats))
 
-    trials = []
-    if node_plan.meets_requirements:
-        trials = order_trials(cluster.session, prepared.scheduling, planned, tolerance)
+    is_met = node_plan.meets_requirements
     simulated = replace(
         planned_question(prepared, planned, node_plan.failed, tolerance),
-        order_trials=trials,
+        order_trials=[planned_trial(planned)] if is_met and not losses.confirms_origin else [],
+        repeat_losses=partial(repeat_losses, losses, tolerance, planned) if is_met else None,
         ask_again=lambda changed: _plan(changed, question, type_file),
         supplies_nodes=True,
     )

@@ -19,25 +19,25 @@ from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool, 
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.growth.pools import PER_NODE_KINDS, MeasuredPool, grown_share, node_pool_limits, pools_of
 from kschedctl.whatif.growth.room import measure_room
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.workload import WorkloadKey
 
 
 def with_pools(
-    report: NodePlan, prepared: PreparedSimulation, planned: SimulationResult, fail_mode: FailMode, observer: Observer
+    report: NodePlan, prepared: PreparedSimulation, planned: SimulationResult, judge: LossJudge, observer: Observer
 ) -> NodePlan:
     """Add the pools before and after a successful plan. After growth, each of them also loses its nodes in turn."""
     today = pools_of(prepared.cluster.session.cluster, planned.api_state.loaded)
     today_by_name = {pool.name: pool for pool in today}
     changes = prepared.options.changes
     growth = next((change for change in changes if isinstance(change, Grow)), None)
-    losses = PoolLosses(prepared.cluster, planned.simulator, fail_mode, observer) if growth else None
+    losses = PoolLosses(prepared.cluster, judge, observer) if growth else None
     pools = []
     for pool in pools_of(planned.session.cluster, planned.api_state):
         before = today_by_name.get(pool.name, MeasuredPool(pool.name, (), {}))

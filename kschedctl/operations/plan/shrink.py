@@ -245,7 +245,7 @@ class _ShrinkPlanner:
 
     @cached_property
     def _present_losses(self) -> PresentLosses:
-        return PresentLosses(self._today, self._question.fail_mode)
+        return PresentLosses(self._today, self._question.fail_mode, self._observer)
 
     @cached_property
     def _estimated_minimum(self) -> list[str]:

@@ -48,6 +48,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
         main: The simulation of `spec` that must succeed, such as a drain.
         result: The inspected result of `main`. If None, `spec` is simulated when a failure needs it.
         order_trials: The simulations to repeat in other orders of events, until one of them depends on the order.
+        repeat_losses: Repeats the required losses of nodes or zones, if all `order_trials` pass.
         later_trials: What must succeed after `main` but has failed, such as the loss of a node.
         find_blocked: Returns the blocked workloads, if they are not simply those of `result`.
         final_session: The cluster in which those are blocked, if it is not that of `result`.
@@ -62,6 +63,7 @@ class SimulatedQuestion(Struct, frozen=True, kw_only=True):
     main: Question = Question()
     result: SimulationResult | None = None
     order_trials: Sequence[Question] = ()
+    repeat_losses: Callable[[], RepeatedQuestion] | None = None
     later_trials: Sequence[Question] = ()
     find_blocked: Callable[[], Iterable[BlockedWorkload]] | None = None
     final_session: Session | None = None
@@ -125,6 +127,8 @@ class DiagnosedQuestion(Generic[ReportT]):
             problem_if_unreachable = problem_if_unreachable or repeated.problem_if_unreachable
             if repeated.comparison is not None or repeated.cuts:
                 break
+        if question.repeat_losses is not None and repeated.comparison is None and not repeated.cuts:
+            repeated = question.repeat_losses()
         return replace(repeated, problem_if_unreachable=problem_if_unreachable)
 
     def _preview_autoscalers(self) -> None:
@@ -243,6 +247,7 @@ def planned_question(
     """Describe the inspected simulation of a plan. `failed` are the nodes or zones whose loss it does not survive."""
     from kschedctl.whatif.risks.disruption import Disruption
     from kschedctl.whatif.risks.failure_tolerance import FatalFailure
+    from kschedctl.whatif.risks.loss_judge import fatal_again
 
     def find_blocked() -> Iterable[BlockedWorkload]:
         from kschedctl.operations.shared.diagnosis import blocked
@@ -250,8 +255,8 @@ def planned_question(
         found = list(blocked.blocked_in(planned))
         if failed:
             lost = blocked.blocked_by_loss(prepared.cluster, planned, failed, survival.mode)
-            failure = FatalFailure(tuple(failed), (), nodes=tuple(losses[0].nodes(planned.simulator)))
-            counted = {pod.workload for pod in (survival.fatal_again(failure, planned.simulator) or failure).pending}
+            failure = FatalFailure(tuple(failed), nodes=tuple(losses[0].nodes(planned.simulator)))
+            counted = (fatal_again(failure, planned.simulator, survival) or failure).workloads
             found += [entry for entry in lost if entry.workload in counted] or lost
         return blocked.as_unschedulable(found)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace as replace_change
-from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -27,6 +26,8 @@ from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
+    from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+    from kschedctl.whatif.risks.loss_judge import LossJudge
 
 
 def repeat_question(
@@ -45,8 +46,7 @@ def repeat_question(
     """
     if not can_repeat(session, options, spec):
         return RepeatedQuestion()
-    run_first = partial(question.run, session, options, replace(spec, measures_slack=True, record_events=False))
-    first = first or (None if question.passed else run_first())
+    first = first or (None if question.passed else _first_result(question, session, options, spec))
     budget = budget or OrderBudget(options.orders)
     comparison = compare_orders(question, session, options, spec, first, budget=budget)
     is_cut_pass = budget.cuts and not (first and question.problem(first))
@@ -54,10 +54,7 @@ def repeat_question(
     if comparison is not None and is_shared is not None and is_shared(comparison):
         return replace(repeated, comparison=comparison, is_shared=True)
     if comparison is not None:
-        fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first())
-        repeated = next(
-            (RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison)
-        )
+        repeated = with_order_fix(comparison, session, options, spec, first)
     changes = [
         replace_change(change, mode=FailMode.UNREACHABLE)
         if isinstance(change, FailDomain) and change.is_mode_assumed and not _is_cloud_node(change, session)
@@ -68,6 +65,33 @@ def repeat_question(
         return repeated
     (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
     return replace(repeated, problem_if_unreachable=unreachable.problem)
+
+
+def repeat_losses(judge: LossJudge, tolerance: FailureTolerance, origin: SimulationResult) -> RepeatedQuestion:
+    """Return what other orders show about the losses that a cluster survives in the order of the input."""
+    if not (verdicts := judge.verdicts(judge.required_losses(tolerance), tolerance.is_exceeded_by)):
+        return RepeatedQuestion(cuts=judge.cuts)
+    options = origin.session.scheduler.options
+    return with_order_fix(judge.comparison(verdicts[0], tolerance), origin.base_session, options, origin.spec)
+
+
+def with_order_fix(
+    comparison: OrderComparison,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult | None = None,
+) -> RepeatedQuestion:
+    """Return a question whose orders disagree, with a fix if one makes them all pass."""
+    first = first or _first_result(comparison.question, session, options, spec)
+    fixes = _fixes_for_all_orders(comparison, session, options, spec, first)
+    return next((RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison))
+
+
+def _first_result(
+    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> SimulationResult:
+    return question.run(session, options, replace(spec, measures_slack=True, record_events=False))
 
 
 def _is_cloud_node(failure: FailDomain, session: Session) -> bool:

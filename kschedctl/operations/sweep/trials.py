@@ -41,6 +41,7 @@ from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -154,7 +155,7 @@ def _run_scenario(prepared: PreparedSimulation, trial: Trial) -> SweepTrial:
     inputs = ScenarioInputs(
         seeded.session, scheduling_options(seeded, trial.question), simulation_spec(trial.question, manifest_set)
     )
-    check_results = check_expectations(trial.expectations, result, manifest_set, inputs)
+    check_results = with_other_orders(check_expectations(trial.expectations, result, manifest_set, inputs))
     settled_cluster = prepared.settled(result, Effects(drains=trial.expectations.evicts_pods))
     scenario = CheckedScenario(cluster.input, result, trial.expectations, check_results)
     repeats = repeat_scenario(inputs, trial.expectations, manifest_set, result, check_results)

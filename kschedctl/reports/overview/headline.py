@@ -92,7 +92,8 @@ def _loss_total(report: CapacityOverview, subject: PoolOverview | None = None) -
         return of_one if pools[0] is subject else f"{lower_first(pool_title(report, pools[0]))} {of_one}"
 
     if failing := [pool for pool in report.pools if pool.fails_node_loss]:
-        return counted(failing, "cannot lose a node")
+        sure = [pool for pool in failing if not (pool.movable_loss and pool.movable_loss.depends_on_order)]
+        return counted(sure, "cannot lose a node") if sure else counted(failing, "may not survive a node loss")
     if unknown := [pool for pool in report.pools if not pool.movable_loss or pool.movable_loss.survives is None]:
         return counted(unknown, "could not be tested for a node loss")
     if waiting := [pool for pool in report.pools if pool.needs_node_after_loss]:

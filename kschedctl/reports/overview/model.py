@@ -64,16 +64,16 @@ class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     """What the loss of one of a pool's nodes does without any growth."""
 
     survives: Annotated[bool | None, doc("Whether all replacement pods get a node. Null if some were not evaluated.")]
-    nodes_tried: Annotated[int, doc("How many nodes were lost in turn. A large pool loses only its largest.")]
+    nodes_tried: Annotated[int, doc("How many nodes were lost in turn. A large pool stops after a failure.")]
     failing_nodes: Annotated[list[str], doc("The nodes whose loss leaves pods without a node, the worst first.")] = []
     first: Annotated[Blocked | None, doc("The first of `workloads`, with its cause.")] = None
     workloads: Annotated[list[NamedObject], doc("The workloads that lack pods after the worst loss.")] = []
     lacks_capacity: Annotated[bool, doc("Whether free capacity on the other nodes would help the first.")] = False
-    depends_on_order: Annotated[bool, doc("Whether that loss is survived in some orders of events.")] = False
+    depends_on_order: Annotated[bool, doc("Whether that loss fails only in a few other orders of events.")] = False
     survives_with_autoscaler: Annotated[bool | None, doc("The result with `--autoscale`, if it was previewed.")] = None
     new_nodes: Annotated[int, doc("The most nodes that the autoscaler adds, if the pool survives with them.")] = 0
     autoscaler: Annotated[str, doc("The autoscaler that adds them.")] = ""
-    doubt: Annotated[Caveat | None, doc("What the input lacks, if `survives` is null for that reason.")] = None
+    doubt: Annotated[Caveat | None, doc("What was left out, if `survives` is null for that reason.")] = None
     pinned: Annotated[list[NamedObject], doc("The workloads with a pod that cannot leave its lost node.")] = []
     except_pinned: Annotated[PoolNodeLoss | None, doc("The result for all other pods. Null if none is pinned.")] = None
 

@@ -150,6 +150,8 @@ def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
         return "only pinned fail" if has_pinned_pods else "survives"
     if node_count == 1:
         return "no node left"
+    if loss.depends_on_order:
+        return "depends on timing"
     return "lacks capacity" if loss.lacks_capacity else "pods can't move"
 
 

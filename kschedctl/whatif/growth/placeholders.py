@@ -5,11 +5,10 @@ Growth does not preempt, since that only moves a shortage. Placeholders exist to
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import PodSpec
 from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -18,7 +17,6 @@ from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.changes.growth import GrowingWorkload
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.simulate import SimulationResult
@@ -58,16 +56,10 @@ def is_placeholder_task(pod: TrackedPod) -> bool:
     return pod.record is not None and is_placeholder(pod.record.pod.spec)
 
 
-def harmed_workloads(result: SimulationResult, except_pinned_to: Collection[str] = ()) -> list[WorkloadKey]:
-    """Return the workloads that lack pods, by name, apart from placeholders and pods pinned to some lost nodes."""
-    pods_by_workload = group_pairs((pod.workload, pod) for pod in result.unscheduled)
-    excused = {
-        key
-        for key, pods in pods_by_workload.items()
-        if any(map(is_placeholder_task, pods))
-        or all(is_pinned_to_lost(pod, except_pinned_to, result.api_state) for pod in pods)
-    }
-    return sorted(set(result.affected_workloads) - excused)
+def harmed_workloads(result: SimulationResult) -> list[WorkloadKey]:
+    """Return the workloads that lack pods, by name, apart from placeholders."""
+    placeholders = {pod.workload for pod in result.unscheduled if is_placeholder_task(pod)}
+    return sorted(set(result.affected_workloads) - placeholders)
 
 
 def _placeholder_records(cluster: ClusterState) -> list[PodRecord]:

@@ -18,20 +18,18 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.cuts import OrderBudget
-from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.growth.placeholders import displace_placeholders, harmed_workloads
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, MeasuredPool, pool_usage
 from kschedctl.whatif.growth.trial import Demands, GrowthTrial, prepare_growth, settle_for_growth
-from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
-from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import DisruptionKind
+from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, numbered_order, options_for_order, slack_of
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.room import current_rejections, sole_causes
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.workload import WorkloadKey
@@ -40,6 +38,7 @@ T = TypeVar("T")
 
 _FULL_NODE_CODES: Final = (*SHORTAGES, CauseCode.VOLUME_ATTACH_LIMIT)
 _POD_RULE_CODES: Final = (*POD_CONFLICTS, CauseCode.POD_AFFINITY)
+_MOVABLE_PODS: Final = FailureTolerance(except_pinned=True)
 _STEP: Final = 5
 _USABLE_SHARE: Final = 0.98
 """Some capacity is always left in gaps that fit no pod."""
@@ -458,7 +457,7 @@ class GrowthSearch(Generic[T]):
 
     def _simulator_for(self, seed: int) -> Simulator:
         if seed not in self._simulators:
-            order = EventOrder(abs(self._options.seed) + seed)
+            order = numbered_order(self._options, seed)
             options = options_for_order(self._options, order)
             self._simulators[seed] = settle_for_growth(
                 self._session, options, replace(self._spec, order=order), self.simulator.api_state.set_aside
@@ -488,16 +487,18 @@ class GrowthSearch(Generic[T]):
         """Return what a trial, or a node loss after it, blocks. A `known` obstacle saves the diagnosis."""
         if keys := sorted(key for key in trial.affected_workloads if key in workloads):
             return known or GrowthObstacle(percent, keys, self._diagnose(trial, keys[0]))
-        is_safe = SpareNodes(trial.simulator).covers_failure
+        if not lost_nodes:
+            return None
+        judge = LossJudge(trial.simulator, self._fail_mode)
         # A loss that has failed at another growth is the most likely to fail again.
         for node in sorted(lost_nodes, key=lambda node: node not in self._fatal_nodes):
-            if lost_nodes[1:] and is_safe([node], mode=self._fail_mode):
-                continue
-            with trial.simulator.fork() as fork:
-                result = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode).simulate(fork)
-                if keys := harmed_workloads(result, except_pinned_to=[node]):
-                    self._fatal_nodes.add(node)
-                    return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
+            loss = FatalFailure.of_node(node)
+            if keys := _MOVABLE_PODS.counted(judge.outcome(loss)).workloads:
+                self._fatal_nodes.add(node)
+                if known:
+                    return known
+                with judge.trial(loss) as result:
+                    return GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
         return None
 
 

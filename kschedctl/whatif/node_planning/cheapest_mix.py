@@ -209,6 +209,7 @@ class _MixSearch:
             failed_domains_without_new_nodes=baseline_trial.failed,
             holds_in_all_orders=firm is not None,
             tight_cost=tight_cost if tight_cost < cost else None,
+            losses=self._mixes.judges.get(simulation_result),
         )
 
     def _firm_mix(self, cheapest: SimulatedMix) -> SimulatedMix | None:

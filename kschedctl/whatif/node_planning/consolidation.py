@@ -40,6 +40,7 @@ from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import RestartCheck
 from kschedctl.whatif.simulate import (
     SimulationResult,
@@ -283,8 +284,8 @@ class NodeRemovals:
         """Return the verified removals that save the most. The `inspector` gets the pods that keep a node."""
         today = self.simulation.simulator
         survival = requirements.survival
-        failure = None if requirements.survives_today else next(survival.fatal_failures(today), None)
-        check = RemovalCheck(self._options, survival, RestartCheck(today))
+        failure = None if requirements.survives_today else next(fatal_failures(today, survival, observer), None)
+        check = RemovalCheck(self._options, survival, RestartCheck(today), observer)
         if today.newly_unscheduled or failure:
             rounds = _Rounds(self._session)
         elif survival.is_required and is_modeled(len(self._nodes), survival):

@@ -74,9 +74,7 @@ class RiskEstimator:
     def __init__(self, today: Simulator, model: PackingModel, tolerance: FailureTolerance) -> None:
         self.model = model
         self._loses_nodes = bool(tolerance.nodes)
-        self._gives_way = np.array(
-            [tolerance.accepts_placeholders and is_placeholder(pod.pod.spec) for pod in model.pods], bool
-        )
+        self._gives_way = np.array([is_placeholder(pod.pod.spec) for pod in model.pods], bool)
         accepted = [
             np.inf if key in tolerance.elsewhere else tolerance.accepted.get((FailureUnit.NODES, key), 0)
             for key in model.workloads

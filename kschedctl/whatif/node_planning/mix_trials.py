@@ -17,11 +17,11 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.phases import with_new_nodes
-from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
-from kschedctl.whatif.orders import Course, OrderComparison, Question, attempts, can_repeat, compare_orders
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.orders import Course, OrderComparison, Question, attempts, compare_orders
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge, fatal_failures
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -49,7 +49,11 @@ class MixTrial(Struct, frozen=True):
 
 
 class MixSimulator:
-    """Runs the trials of one search. `headroom_changes` follow the new nodes."""
+    """Runs the trials of one search. `headroom_changes` follow the new nodes.
+
+    Attributes:
+        judges: The trials of the losses, for each simulation that has survived them in all orders.
+    """
 
     def __init__(
         self,
@@ -64,6 +68,8 @@ class MixSimulator:
         self._requirements = requirements
         self._columns = columns
         self._headroom_changes = headroom_changes
+        self._last_failed_order = 1
+        self.judges: dict[SimulationResult, LossJudge] = {}
         self._tolerance = FailureTolerance(
             requirements.survive_nodes,
             requirements.survive_zones,
@@ -105,24 +111,29 @@ class MixSimulator:
             rollout = result.stuck_rollouts[0]
             blocker = f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
             return trial_with(blocker=blocker), result
-        if fatal_failures := list(self._tolerance.fatal_failures(result.simulator)):
-            first = fatal_failures[0]
-            worst = max(fatal_failures, key=lambda failure: len(failure.pending))
-            stranded_pods = [pod for failure in fatal_failures for pod in failure.pending]
+        if failures := list(fatal_failures(result.simulator, self._tolerance)):
+            first = failures[0]
+            worst = max(failures, key=lambda failure: len(failure.pending))
+            stranded_pods = [pod for failure in failures for pod in failure.pending]
             return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), result
         return trial_with(), result
 
     def failing_order(self, planned: SimulationResult) -> OrderComparison | None:
         """Repeat a successful mix in other orders of events, until one fails."""
-        session = self._base_session
-        budget = OrderBudget(self._options.orders)
-        for question in order_trials(session, self._options, planned, self._tolerance):
-            comparison = compare_orders(
-                question, session, self._options, planned.spec, None, counts_failures=False, budget=budget
-            )
-            if comparison is not None:
-                return comparison
+        judge = LossJudge.after(planned, self._tolerance.mode)
+        is_fatal = self._tolerance.is_exceeded_by
+        losses = judge.required_losses(self._tolerance)
+        if verdicts := judge.verdicts(losses, is_fatal, stops_early=True, first_order=self._last_failed_order):
+            self._last_failed_order = verdicts[0].failed_orders[0]
+            return judge.comparison(verdicts[0], self._tolerance)
+        if not judge.confirms_origin and (comparison := self._failing_order_without_losses(planned)):
+            return comparison
+        self.judges[planned] = judge
         return None
+
+    def _failing_order_without_losses(self, planned: SimulationResult) -> OrderComparison | None:
+        question = planned_trial(planned)
+        return compare_orders(question, self._base_session, self._options, planned.spec, None, counts_failures=False)
 
     def pending_in_order(self, comparison: OrderComparison, planned: SimulationResult) -> float:
         """Count the pods that a mix leaves pending in the order in which another mix has failed."""
@@ -145,17 +156,9 @@ class MixSimulator:
         return MixTrial(pods, pods, pods, max(pods_by_result, key=len), held_back=held_back), results[0]
 
 
-def order_trials(
-    session: Session, options: SchedulingOptions, planned: SimulationResult, failure_tolerance: FailureTolerance
-) -> list[Question]:
-    """Return what to try in other orders. The cheapest plan is tight by design."""
-    if not can_repeat(session, options, planned.spec):
-        return []
-    survived: list[FatalFailure] = []
-    next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
-    main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
-    losses = failure_tolerance.tight_trials(survived)
-    return [main, *(replace(loss, setup_cycles=len(planned.tasks)) for loss in losses)]
+def planned_trial(planned: SimulationResult) -> Question:
+    """Return a plan's simulation, to repeat in other orders. The cheapest plan is tight by design."""
+    return Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
 
 
 def pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:

@@ -11,19 +11,20 @@ import gc
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import cache, cached_property
-from itertools import compress
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel.forks import forked_map
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.cuts import Cut, OrderBudget
-from kschedctl.whatif.orders import can_repeat
+from kschedctl.whatif.orders import can_repeat, numbered_order
 from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -53,14 +54,16 @@ class PlanOrders:
         nodes: Sequence[str],
         options: SchedulingOptions,
         restarts: RestartCheck,
+        observer: Observer = SILENT,
     ) -> None:
+        self._observer = observer
         self._first = first
         self._nodes = nodes
         self._jobs = options.jobs
         self._restarts = restarts
         session = first.base_session
         count = (options.orders or _ORDERS) if can_repeat(session, options, first.spec) else 1
-        self.all = [EventOrder(abs(options.seed) + number) for number in range(1, count)]
+        self.all = [numbered_order(options, number) for number in range(1, count)]
         budget = OrderBudget(options.orders)
         size = max(len(restarts.workloads), len(session.loaded_pods) // 10, 1)
         cycles = len(first.tasks) + size * _CYCLES_PER_RESTART
@@ -80,8 +83,11 @@ class PlanOrders:
         jobs = self._jobs if session.is_self_contained else 1
         seconds_each = _SECONDS_PER_POD * len(session.loaded_pods)
         with closing(forked_map(lambda order: bool(problem_here(order)), orders, jobs, seconds_each)) as fails:
-            failing_order = next(compress(orders, fails), None)
-        return None if failing_order is None else problem_here(failing_order)
+            for done_count, order in enumerate(orders, 1):
+                self._observer.progress("orders of events", done_count, len(orders) + 1)
+                if next(fails):
+                    return problem_here(order)
+        return None
 
     @cached_property
     def _unreached(self) -> frozenset[str]:
@@ -93,7 +99,7 @@ class PlanOrders:
         if not survival.is_required:
             return None
         survival = replace(survival, unreached=self._unreached) if order in self.all else survival
-        return next(survival.fatal_failures(moved), None)
+        return next(fatal_failures(moved, survival), None)
 
     def broken_restart(self, moved: Simulator, order: EventOrder) -> BrokenRestart | None:
         """Return a restart that fails only after the drains of one order."""

@@ -6,25 +6,19 @@ what works today. A workload may lose as many pods as it already does, and no mo
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-from itertools import chain
+from collections.abc import Collection, Container, Iterable
 
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
-from kschedctl.whatif.changes.pool_names import worst_first
-from kschedctl.whatif.orders import in_order
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
-from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
-from kschedctl.whatif.room import shortages_by_pod
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
@@ -32,13 +26,9 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 def present_tolerance(losses: PresentLosses) -> FailureTolerance:
     """Return the requirement that no node loss does more harm than today."""
-    tolerance = FailureTolerance(nodes=1, mode=losses.mode)
-    failures = (
-        replace(failure, pending=tolerance.unaccepted(failure, failure.pending, losses.today.api_state))
-        for failure in losses.failures(FailureUnit.NODES)
-    )
-    accepted = {(FailureUnit.NODES, key): count for key, count in most_lost_pods(failures).items()}
-    return replace(tolerance, accepted=accepted)
+    lost = most_lost_pods(losses.failures(FailureUnit.NODES))
+    accepted = {(FailureUnit.NODES, key): count for key, count in lost.items()}
+    return FailureTolerance(nodes=1, mode=losses.mode, accepted=accepted)
 
 
 def protects_pods(tolerance: FailureTolerance, today: Simulator, nodes: Collection[str]) -> bool:
@@ -57,7 +47,7 @@ def accepting_present_losses(
     single_kinds = {FailureUnit.NODES: replace(tolerance, zones=0), FailureUnit.ZONES: replace(tolerance, nodes=0)}
     accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
     for unit, single_kind in single_kinds.items():
-        lost = most_lost_pods(single_kind.fatal_failures(today))
+        lost = most_lost_pods(fatal_failures(today, single_kind))
         accepted |= {(unit, workload): count for workload, count in lost.items() if workload not in in_plan}
     return replace(tolerance, accepted=accepted)
 
@@ -69,40 +59,28 @@ def failing_elsewhere(losses: PresentLosses, changed_nodes: Collection[str]) -> 
     """
     api_state = losses.today.api_state
     changed = [node for node in api_state.nodes if node.name in changed_nodes]
-    short = {key for failure in losses.failures(FailureUnit.NODES) for key in _short_of_room(failure, api_state)}
     others = (node for node in api_state.nodes if node.name not in changed_nodes)
     in_plan = workloads_on(losses.today, changed_nodes)
     failing = {}
     for pool, nodes in group_pairs((pool_or_instance_type(node) or "<none>", node.name) for node in others).items():
         samples = {api_state.workload_of(pod): pod for pod in api_state.pods_on(nodes) if is_recreated(pod)}
         foreign = {key for key, pod in samples.items() if not own_nodes(pod, changed, api_state.find).nodes} - in_plan
-        if foreign and not foreign.isdisjoint(chain(short, _short_in_other_orders(losses, nodes))):
+        if foreign and _lacks_spare_node(losses, nodes, foreign):
             failing[pool] = foreign
     return failing
 
 
-def _short_of_room(failure: FatalFailure, api_state: ApiState) -> Iterator[WorkloadKey]:
-    """Yield the workloads that a spare node would get through a failure."""
-    for pod in (pod for pod in failure.pending if pod.name in failure.shortages):
-        if not (failure.pins(pod, api_state) or (pod.record and is_placeholder(pod.record.pod.spec))):
-            yield pod.workload
+def _lacks_spare_node(losses: PresentLosses, nodes: Collection[str], workloads: Container[WorkloadKey]) -> bool:
+    """Return whether some workloads lack only capacity after a loss. Those of some `nodes` get all orders."""
+    movable = FailureTolerance(except_pinned=True)
 
+    def is_short(failure: FatalFailure) -> bool:
+        pods = movable.counted(failure).pending
+        return any(pod.workload in workloads and pod.name in failure.shortages for pod in pods)
 
-def _short_in_other_orders(losses: PresentLosses, nodes: Collection[str]) -> Iterator[WorkloadKey]:
-    """Yield the workloads that lack room if the pods of one of the fullest `nodes` come back in another order."""
-    today = losses.today
-    cluster = today.session.cluster
-    for row in worst_first(cluster, [cluster.nodes.row_of[name] for name in nodes])[:MAX_REPEATED_LOSSES]:
-        lost = (cluster.nodes.names[row],)
-        loss = FatalFailure(lost, (), nodes=lost)
-        disruption = loss.disruption(losses.mode)
-        for number in range(1, ORDERS_OF_A_LOSS):
-            with today.fork() as fork, in_order(fork, number), disruption.trial(fork, measures_slack=True) as result:
-                pending = tuple(result.unscheduled)
-                if not (pending or may_differ_in_other_orders(result)):
-                    break
-                shortages = shortages_by_pod(pending, result.session)
-            yield from _short_of_room(replace(loss, pending=pending, shortages=shortages), today.api_state)
+    return any(map(is_short, losses.failures(FailureUnit.NODES))) or bool(
+        losses.judge.verdicts(map(FatalFailure.of_node, nodes), is_short, stops_early=True)
+    )
 
 
 def accepting_zonal_volumes(
@@ -121,7 +99,7 @@ def accepting_zonal_volumes(
         return tolerance
     used_nodes = {name for pod in new_pods.values() for name in own_nodes(pod, api_state.nodes, api_state.find).names}
     accepted: dict[tuple[FailureUnit, WorkloadKey], int] = {}
-    for failure in replace(tolerance, nodes=0).fatal_failures(today):
+    for failure in fatal_failures(today, replace(tolerance, nodes=0)):
         tied = (
             task for task in failure.pending if task.workload not in new_pods and failure.pins(task, today.api_state)
         )

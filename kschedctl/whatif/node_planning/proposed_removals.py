@@ -29,6 +29,7 @@ from kschedctl.whatif.node_planning.removal_search import SEARCH_LIMIT_REACHED, 
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_again
 
 _MAX_SINGLE_TRIES: Final = 50
 _LOSSES_FOR_A_REASON: Final = 3
@@ -226,7 +227,7 @@ class VerifiedRemovals:
                 return SEARCH_LIMIT_REACHED
             with without_nodes(fork, [name]) as smaller:
                 for node in risk.lost_nodes[:_LOSSES_FOR_A_REASON]:
-                    if failure := self._check.survival.fatal_again(FatalFailure((node,), (), nodes=(node,)), smaller):
+                    if failure := fatal_again(FatalFailure.of_node(node), smaller, self._check.survival):
                         return failure_reason(failure)
         if risk.needs_bad_luck:
             is_rollout = risk.event is DisruptionKind.ROLLOUT

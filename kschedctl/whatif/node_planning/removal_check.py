@@ -12,6 +12,7 @@ from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
@@ -27,6 +28,7 @@ from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_again
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationSpec
 
@@ -44,6 +46,7 @@ class RemovalCheck(Struct, frozen=True):
     options: SchedulingOptions
     survival: FailureTolerance
     restarts: RestartCheck
+    observer: Observer = SILENT
 
     def run(self, session: Session, nodes: Sequence[str]) -> tuple[DrainSimulation | None, dict[str, KeepReason]]:
         """Return the drain of those `nodes` that can go, which are then deleted, and why the others stay."""
@@ -74,7 +77,7 @@ class RemovalCheck(Struct, frozen=True):
         pending_counts = {}
         for name, *_ in kinds.values():
             with _keeping(drained, [name]) as smaller:
-                if not (repeated := self.survival.fatal_again(failure, smaller)):
+                if not (repeated := fatal_again(failure, smaller, self.survival)):
                     return name
             pending_counts[name] = pod_count(repeated.pending)
         return min(pending_counts, key=pending_counts.__getitem__)
@@ -84,7 +87,7 @@ class RemovalCheck(Struct, frozen=True):
         return () if self.survival.is_required else self._orders(drained).cuts
 
     def _orders(self, first: DrainSimulation) -> PlanOrders:
-        return PlanOrders("the plan", first, first.nodes, self.options, self.restarts)
+        return PlanOrders("the plan", first, first.nodes, self.options, self.restarts, self.observer)
 
     def _in_any_order(
         self, first: DrainSimulation, problem_after: Callable[[DrainSimulation, PlanOrders], _T]

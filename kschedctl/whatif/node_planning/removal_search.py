@@ -24,6 +24,7 @@ from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_pe
 from kschedctl.whatif.node_planning.removal_check import failure_reason, node_kind, restart_reason, without_nodes
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, no_other_node_reason
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_again, fatal_failures
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
 
@@ -321,10 +322,10 @@ class RemovalSearch:
             if (
                 previous_failure
                 and set(previous_failure.failed).isdisjoint(removed_nodes)
-                and (repeated := self._failure_tolerance.fatal_again(previous_failure, forked_simulator))
+                and (repeated := fatal_again(previous_failure, forked_simulator, self._failure_tolerance))
             ):
                 return repeated
-            fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)
+            fatal_failure = next(fatal_failures(forked_simulator, self._failure_tolerance), None)
         self._last_fatal_failure = fatal_failure or previous_failure
         return fatal_failure
 

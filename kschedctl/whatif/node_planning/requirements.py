@@ -13,6 +13,7 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing_problem import NodeTypeInZone
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import FailureUnit
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey
 
@@ -81,6 +82,7 @@ class NodePlanResult(Struct, frozen=True):
             failure is needed.
         holds_in_all_orders: Whether the mix is known to hold in every order of events that is worth trying.
         tight_cost: The cost of a cheaper mix that holds only in some orders, if one was found.
+        losses: The trials of the required losses, if the search has already run them in all orders.
     """
 
     columns: Sequence[NodeTypeInZone]
@@ -99,6 +101,7 @@ class NodePlanResult(Struct, frozen=True):
     failed_domains_without_new_nodes: tuple[str, ...] = ()
     holds_in_all_orders: bool = False
     tight_cost: float | None = None
+    losses: LossJudge | None = None
 
     @property
     def meets_requirements(self) -> bool:

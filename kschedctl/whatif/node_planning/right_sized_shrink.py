@@ -13,7 +13,6 @@ from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.phrases import lower_first
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Assumption
 from kschedctl.whatif.changes.right_size import RightSize
@@ -22,7 +21,7 @@ from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult
 from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, find_unremovable_nodes
-from kschedctl.whatif.orders import DEFAULT_ORDERS, Attempt, Question, attempts, can_repeat
+from kschedctl.whatif.orders import DEFAULT_ORDERS, Attempt, Question, attempts, can_repeat, numbered_order
 from kschedctl.whatif.risks.new_risks import RestartCheck
 from kschedctl.whatif.simulate import settled_session
 
@@ -128,7 +127,8 @@ def _other_orders(
         return []
     cycles = _CYCLES_PER_POD * len(session.loaded_pods)
     count = budget.take("the plan", DEFAULT_ORDERS, cycles, is_roomy=result.drains[-1].is_roomy, if_cut=2)
-    return list(attempts(Question(), session, options, spec, [EventOrder(seed) for seed in range(1, count)]))
+    orders = [numbered_order(options, number) for number in range(1, count)]
+    return list(attempts(Question(), session, options, spec, orders))
 
 
 def _needed_nodes(result: ConsolidationResult, attempt: Attempt, check: RemovalCheck) -> dict[str, KeepReason]:

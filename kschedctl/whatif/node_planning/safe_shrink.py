@@ -27,6 +27,7 @@ from kschedctl.whatif.node_planning.removal_check import RemovalCheck
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, RestartCheck
 from kschedctl.workloads.workload import WorkloadKey
 
@@ -59,7 +60,7 @@ def after_rollouts(requirements: ConsolidationRequirements, rolled_out: Simulato
     tolerance = requirements.survival
     pool_by_node = {node.name: pool_or_instance_type(node) for node in rolled_out.api_state.nodes}
     left_alone = dict(requirements.left_alone)
-    for failure in tolerance.fatal_failures(rolled_out):
+    for failure in fatal_failures(rolled_out, tolerance):
         if pod := next((pod for pod in failure.pending if pod.name in failure.shortages), None):
             resource = failure.shortages[pod.name][-1].key or "pod slots"
             text = f"Its pool already lacks the {resource} for {pod.workload.full_name} after a node loss"

@@ -93,6 +93,11 @@ class Disruption(Struct, frozen=True):
         return cls(kind, tuple(nodes_or_zones), fail_mode=fail_mode)
 
     @property
+    def is_loss(self) -> bool:
+        """Whether nodes or zones fail."""
+        return self.kind in (DisruptionKind.NODE_LOSS, DisruptionKind.ZONE_LOSS)
+
+    @property
     def target(self) -> str:
         """Its targets in words. Empty if it has none."""
         return " and ".join(self.targets)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, Sized
 from math import inf, prod
-from typing import Final, Generic, TypeVar, get_args
+from typing import Final, Generic, TypeAlias, TypeVar, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,6 +16,9 @@ from kschedctl.whatif.risks.shortage_sizes import ShortageSize
 from kschedctl.workloads import WorkloadKey
 
 T = TypeVar("T")
+
+FailureRule: TypeAlias = Callable[[Collection[int], int], bool]
+"""Tells whether a disruption fails, given the numbers of the orders that do, and how many orders it has got."""
 
 _LIKELY_CHANCE: Final = 0.5
 
@@ -53,8 +56,13 @@ def effect_of(kind: DisruptionKind, running: int) -> RiskEffect:
     return RiskEffect.DEGRADED if running else RiskEffect.DOWN
 
 
-def merged_orders(runs: Sequence[Sequence[RiskImpact[T]]]) -> list[RiskImpact[T]]:
-    """Return the worst case of each workload and effect, with how often it or something worse happens."""
+def merged_orders(
+    runs: Sequence[Sequence[RiskImpact[T]]], fails: FailureRule, counts: Callable[[RiskImpact[T]], bool]
+) -> list[RiskImpact[T]]:
+    """Return the worst case of each workload and effect, with how often it or something worse happens.
+
+    If the disruption `fails` with changing victims, the most frequent one that `counts` stands for the others.
+    """
     ranks_by_run = [{impact.workload: impact.effect.rank for impact in run} for run in runs]
 
     def frequency(impact: RiskImpact[T]) -> int:
@@ -62,12 +70,18 @@ def merged_orders(runs: Sequence[Sequence[RiskImpact[T]]]) -> list[RiskImpact[T]
 
     impacts = sorted((impact for run in runs for impact in run), key=lambda impact: -impact.running)
     worst_cases = {(impact.workload, impact.effect): impact for impact in impacts}.values()
-    unavoidable_rank = max(min(ranks.values(), default=inf) for ranks in ranks_by_run)
+    worst_ranks = [min((impact.effect.rank for impact in run if counts(impact)), default=inf) for run in runs]
+    failing_ranks = (
+        rank
+        for rank in worst_ranks
+        if fails([number for number, own in enumerate(worst_ranks) if own <= rank], len(runs))
+    )
+    unclaimed_rank = min(failing_ranks, default=inf)
     merged: list[RiskImpact[T]] = []
     for impact in sorted(worst_cases, key=lambda impact: -frequency(impact)):
-        # If every order takes some workload down, the most frequent victim stands for the others.
-        is_likely = 2 * frequency(impact) > len(runs) or impact.effect.rank == unavoidable_rank
-        unavoidable_rank = inf if is_likely and impact.effect.rank <= unavoidable_rank else unavoidable_rank
+        is_likely = 2 * frequency(impact) > len(runs) or (impact.effect.rank == unclaimed_rank and counts(impact))
+        if is_likely and impact.effect.rank <= unclaimed_rank and counts(impact):
+            unclaimed_rank = inf
         likelihood: Likelihood = "certain" if frequency(impact) == len(runs) else "likely" if is_likely else "possible"
         merged.append(replace(impact, likelihood=likelihood))
     return merged

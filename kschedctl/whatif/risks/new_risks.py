@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.observer import SILENT, Observer
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
@@ -25,6 +26,7 @@ from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_d
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.likelihood import RiskImpact
+from kschedctl.whatif.risks.loss_judge import LossJudge, fatal_failures
 from kschedctl.whatif.risks.search import RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import daemon_set_update
@@ -50,8 +52,11 @@ def lost_pods(
 
 
 def _single_failures(simulator: Simulator, unit: FailureUnit, mode: FailMode) -> Iterator[FatalFailure]:
-    tolerance = FailureTolerance(zones=1, mode=mode) if unit is FailureUnit.ZONES else FailureTolerance(1, mode=mode)
-    return tolerance.fatal_failures(simulator)
+    return fatal_failures(simulator, _single_loss(unit, mode))
+
+
+def _single_loss(unit: FailureUnit, mode: FailMode) -> FailureTolerance:
+    return FailureTolerance(zones=1, mode=mode) if unit is FailureUnit.ZONES else FailureTolerance(1, mode=mode)
 
 
 def _by_workload(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, list[LostPods]]:
@@ -75,16 +80,19 @@ def most_lost_pods(failures: Iterable[FatalFailure]) -> dict[WorkloadKey, int]:
 class PresentLosses:
     """What the loss of one node or zone does to the cluster of `today`. All plans for it share these trials."""
 
-    def __init__(self, today: Simulator, mode: FailMode) -> None:
+    def __init__(self, today: Simulator, mode: FailMode, observer: Observer = SILENT) -> None:
+        self._observer = observer
         self.today = today
         self.mode = mode
-        self._failures: dict[FailureUnit, list[FatalFailure]] = {}
+
+    @cached_property
+    def judge(self) -> LossJudge:
+        """Keeps the trials."""
+        return LossJudge(self.today, self.mode, self._observer, repeats=True)
 
     def failures(self, unit: FailureUnit) -> list[FatalFailure]:
         """Return the losses that leave pods unscheduled."""
-        if unit not in self._failures:
-            self._failures[unit] = list(_single_failures(self.today, unit, self.mode))
-        return self._failures[unit]
+        return list(self.judge.failures(_single_loss(unit, self.mode)))
 
     def pending_count(self, unit: FailureUnit, domain: str) -> int:
         """Return how many pods the loss of one node or zone leaves unscheduled."""

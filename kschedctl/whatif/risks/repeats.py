@@ -12,6 +12,7 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 
 from kschedctl.whatif.cuts import Cut, OrderBudget
+from kschedctl.whatif.orders import default_orders
 from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RISK_ORDERS, DisruptionKind, RiskEffect
@@ -108,10 +109,11 @@ class RepeatLimits(Generic[T]):
             if is_cheap and self._adds_detail(disruption, result, contest):
                 return PlannedOrders(RISK_ORDERS, may_stop_early=bool(result.api_state.scale_up.nodes))
             return PlannedOrders()
+        wanted = default_orders(has_evictions=bool(result.evictions)) if disruption.is_loss else RISK_ORDERS
         if is_cheap:
-            return PlannedOrders(RISK_ORDERS)
+            return PlannedOrders(wanted)
         self._on_spending()
-        count = self._budget.take(disruption.title, RISK_ORDERS, cycles, is_roomy=result.is_roomy, if_cut=1)
+        count = self._budget.take(disruption.title, wanted, cycles, is_roomy=result.is_roomy, if_cut=1)
         return PlannedOrders(count)
 
     def _adds_detail(self, disruption: Disruption, result: SimulationResult, contest: Contest) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Final
 
 import numpy as np
 
@@ -15,10 +14,6 @@ from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.whatif.orders import is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult
-
-MAX_REPEATED_LOSSES: Final = 6
-ORDERS_OF_A_LOSS: Final = 7
-"""How many node losses of a pool are repeated to tell whether it has a spare node, and in how many orders."""
 
 
 def may_differ_in_other_orders(result: SimulationResult, earlier_reads: int = 0) -> bool:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, suppress
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence, Set
+from contextlib import closing, contextmanager, suppress
 from functools import cached_property, partial
 from typing import Final, Generic, TypeVar
 
@@ -26,9 +26,9 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import ENOUGH_SLACK, in_order
+from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.whatif.risks.contest import Contest, Stake
 from kschedctl.whatif.risks.disruption import (
     Disruption,
@@ -40,7 +40,8 @@ from kschedctl.whatif.risks.disruption import (
     rollout_requests,
 )
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
-from kschedctl.whatif.risks.likelihood import RiskImpact, ShortageImpacts, effect_of, merged_orders
+from kschedctl.whatif.risks.likelihood import FailureRule, RiskImpact, ShortageImpacts, effect_of, merged_orders
+from kschedctl.whatif.risks.loss_judge import LossJudge, fails_in_most_orders, is_failure
 from kschedctl.whatif.risks.new_node_reliance import TrialScaleUp, TrialScaleUps
 from kschedctl.whatif.risks.repeats import PlannedOrders, RepeatLimits
 from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
@@ -118,6 +119,7 @@ class RiskSearch(Generic[T]):
         counts_new_nodes: Whether `scale_ups` must also have the trials that would pass without an autoscaler.
         fail_on: The mildest effect that fails the question. None if no verdict rests on these trials.
         is_open: Tells whether the user has neither accepted an impact nor has it in the baseline.
+        is_expected: Tells whether a workload was designed to take an impact.
     """
 
     def __init__(
@@ -134,8 +136,10 @@ class RiskSearch(Generic[T]):
         counts_new_nodes: bool = True,
         fail_on: RiskEffect | None = None,
         is_open: Callable[[RiskImpact[T]], bool] = lambda _: True,
+        is_expected: Callable[[RiskImpact[T]], bool] = lambda _: False,
     ) -> None:
         self._is_open = is_open
+        self._is_expected = is_expected
         self._counts_new_nodes = counts_new_nodes
         self._suspects = suspects
         self._pool = pool
@@ -147,9 +151,8 @@ class RiskSearch(Generic[T]):
         self._fail_mode = fail_mode
         is_available = simulator.api_state.is_available
         self.running = {key: list(filter(is_available, pods)) for key, pods in workloads.items()}
-        simulator.api_state.commit_claims()  # once, not in every fork
-        simulator.sync()
-        self._spare_nodes = SpareNodes(simulator, needs_slack=False)
+        self._judge = LossJudge(simulator, fail_mode)
+        self._spare_nodes = self._judge.proofs
         self._admission = simulator.session.admission_control
         self.objections: list[AdmissionResponse] = []
         """What admission has said against the restarts so far."""
@@ -304,7 +307,7 @@ class RiskSearch(Generic[T]):
         is_small = len(self._simulator.api_state.nodes) <= _MAX_NODES_FOR_ALL_LOSSES
         tries_all_losses = is_small or self.repeats.can_fail(RiskEffect.DEGRADED)
         for key in filter(self.is_idle, self.running):
-            with self._fork() as fork:
+            with self._judge.fork() as fork:
                 meter = fork.measure_slack()
                 result = self._simulate(Disruption(DisruptionKind.ROLLOUT, workload=key), fork)
                 if key not in affected_workloads(result):
@@ -320,12 +323,12 @@ class RiskSearch(Generic[T]):
         if self._simulator.api_state.autoscaling.enabled:  # the runs note their assumptions in the fork of the loss
             self._require_main_process()
         impacts = []
-        with self._fork() as after_loss:
+        with self._judge.fork() as after_loss:
             moved = {pod.workload for pod in self._simulate(loss, after_loss).tasks if pod.placed}
+            stranded = {pod.key for pod in after_loss.tasks if pod.node is None}
             for key in keys:
                 disruption = replace(loss, workload=key)
-                with after_loss.fork() as fork:
-                    result = self._simulate(Disruption(DisruptionKind.ROLLOUT, workload=key), fork)
+                with self._next_run(key, after_loss, stranded) as result:
                     obstacles = self._diagnosed(disruption, result, [key]) if key in affected_workloads(result) else {}
                     # In another order, the pods that have moved leave other gaps.
                     is_chance = len(moved) > 1 and Contest(result).lacks_room
@@ -334,6 +337,18 @@ class RiskSearch(Generic[T]):
                     for cause in obstacles.values()
                 ]
         return impacts
+
+    @contextmanager
+    def _next_run(self, key: WorkloadKey, after_loss: Simulator, stranded: Set[Key]) -> Iterator[SimulationResult]:
+        """Start an idle workload. The pods that a loss has `stranded` matter only if room is freed or added."""
+        start = Disruption(DisruptionKind.ROLLOUT, workload=key)
+        if stranded and not after_loss.api_state.autoscaling.enabled:
+            with after_loss.fork(without=stranded) as fork:
+                if not (result := self._simulate(start, fork)).evictions:
+                    yield result
+                    return
+        with after_loss.fork() as fork:
+            yield self._simulate(start, fork)
 
     def _pod_deletions(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Delete all pods at once. If they all come back, so does each. If none does, the workload goes down."""
@@ -384,7 +399,7 @@ class RiskSearch(Generic[T]):
             return self._repeated_trial(rollout)
         # Each of its pods has its own node, so only a quota can make the size of the batches matter.
         if not self._simulator.session.quotas.quotas_in(key.namespace):
-            with self._fork() as fork:
+            with self._judge.fork() as fork:
                 if not affected_workloads(self._simulate(replace(rollout, is_hurried=True), fork)):
                     return []
         return self._trial(rollout)
@@ -399,7 +414,7 @@ class RiskSearch(Generic[T]):
         otherwise_harmed: set[WorkloadKey] = set()
         orders = PlannedOrders()
         while not orders.are_done(runs):
-            with self._fork() as fork, in_order(fork, len(runs)):
+            with self._judge.fork(len(runs)) as fork:
                 if not runs and self.repeats.asked != 1:
                     fork.measure_slack().skips_hopeless_pods = True
                 earlier_reads = fork.api_state.order.read_count
@@ -418,7 +433,7 @@ class RiskSearch(Generic[T]):
                     orders = self.repeats.plan(disruption, result, contest)
             if len(runs) > 1:
                 self.repeats.spare_cycles -= len(result.tasks)
-        observed = merged_orders(runs) if runs[1:] else runs[0]
+        observed = merged_orders(runs, self._failure_rule(disruption, stakes), self._counts) if runs[1:] else runs[0]
         exposed = {*stakes, *(pod.workload for run in lacking for pod in run)} - otherwise_harmed
         sizes = self.shortages.sizes(disruption, lacking, exposed) if exposed else {}
         impacts = ShortageImpacts(
@@ -431,13 +446,21 @@ class RiskSearch(Generic[T]):
             for impact in impacts
         ]
 
+    def _failure_rule(self, disruption: Disruption, stakes: Mapping[WorkloadKey, Stake]) -> FailureRule:
+        """Return what tells a failure from a doubt, if the victims differ between the orders."""
+        if not disruption.is_loss:
+            return lambda failed_orders, order_count: len(failed_orders) == order_count
+        if all(key in self.running for key, stake in stakes.items() if stake.competing):
+            return is_failure
+        return fails_in_most_orders  # in the first order, names decide whether a selected workload is the victim
+
+    def _counts(self, impact: RiskImpact[T]) -> bool:
+        return self._is_open(impact) and not self._is_expected(impact)
+
     def _trial(self, disruption: Disruption) -> list[RiskImpact[T]]:
-        with self._simulator.fork() if disruption.kind is DisruptionKind.NOW else self._fork() as fork:
+        with self._simulator.fork() if disruption.kind is DisruptionKind.NOW else self._judge.fork() as fork:
             fork.api_state.order = EventOrder()
             return self._impacts_of(disruption, self._simulate(disruption, fork))
-
-    def _fork(self) -> AbstractContextManager[Simulator]:
-        return self._simulator.fork(without=self._spare_nodes.inert_pods)
 
     def _simulate(self, disruption: Disruption, fork: Simulator) -> SimulationResult:
         if self._refusals:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,8 +21,9 @@ from kschedctl.whatif.changes.utilization import PODS, ResourceUsage
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.growth.usable_nodes import MissingRoom
-from kschedctl.whatif.orders import Question
+from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import LimitedPool, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
@@ -176,6 +177,13 @@ class LimitedPoolUsage(Struct, frozen=True):
     before: ResourceUsage | None = None
 
 
+class LossDoubt(NamedTuple):
+    """A loss that fails in some orders of events. If it `is_shared`, it does so as much without the change."""
+
+    comparison: OrderComparison
+    is_shared: bool
+
+
 class ExpectationResult(Struct, frozen=True):
     """The result of one expectation.
 
@@ -188,7 +196,7 @@ class ExpectationResult(Struct, frozen=True):
         smallest_surge: The smallest surge with which a failed upgrade works, if any.
         next_steps: The fixes that were searched for after the check.
         with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
-        tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
+        tight_trials: The drains or other trials that it passed narrowly, to repeat in other orders.
         excused: The violations that do not count, because the change is not to blame for them.
         workload: The workload that it is about, if it is about one.
         grown: The growth that it simulated, which has caveats of its own.
@@ -200,6 +208,9 @@ class ExpectationResult(Struct, frozen=True):
         overdue_pods: The pods on which its drains hang. They fail it unless their blocker is accepted or excused.
         pools: The pools that it has measured, the fullest first.
         tolerance: The failures that it asks to survive. It did not try those that are `unreached`.
+        judge: What has tried those failures.
+        loss_doubts: The losses that fail in other orders of events, if they were repeated.
+        settled: The cluster in which its failures were found, if that is not the one in the order of the input.
         relative_title: What a pass means if violations were excused, or not sought everywhere. May be empty.
     """
 
@@ -223,6 +234,9 @@ class ExpectationResult(Struct, frozen=True):
     overdue_pods: tuple[Pod, ...] = ()
     pools: tuple[LimitedPoolUsage, ...] = ()
     tolerance: FailureTolerance | None = None
+    judge: LossJudge | None = None
+    loss_doubts: tuple[LossDoubt, ...] = ()
+    settled: SimulationResult | None = None
     relative_title: str = ""
 
     @property

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.whatif.orders import OrderComparison, Question, attempts
+from kschedctl.whatif.orders import OrderComparison, attempts
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.scenarios.baseline import compare_amounts
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
@@ -15,6 +15,7 @@ from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult,
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.loss_comparison import LossComparison, is_clearly_more
+from kschedctl.whatif.scenarios.loss_trials import Loss
 from kschedctl.whatif.scenarios.max_utilization import compare_utilization
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
@@ -60,12 +61,10 @@ class Comparison:
         violations = (each if each.cause == OMITTED else mark(each, result) for each in result.findings)
         return replace(result, findings=tuple(violations))
 
-    def needs_repeats(self, result: ExpectationResult, trial: Question) -> bool:
-        """Return whether other orders of a tight trial could show anything new about the change."""
-        if result.tolerance is None:
-            return bool(self.reach.nodes)
+    def is_undecided(self, result: ExpectationResult, loss: Loss) -> bool:
+        """Return whether other orders of a loss could show anything new about the change."""
         losses = self._losses_of(result)
-        pools = losses.pools_of(trial.failed)
+        pools = losses.pools_of(loss)
         return pools is not None and pools not in losses.compared
 
     def shares_doubt(self, result: ExpectationResult, doubt: OrderComparison) -> bool:

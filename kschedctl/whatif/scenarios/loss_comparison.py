@@ -14,8 +14,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.simulation.order import EventOrder
-from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, attempts, can_repeat
+from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, attempts, can_repeat, numbered_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import LossChange
@@ -147,7 +146,7 @@ class _Side:
 
     def _in_order(self, number: int) -> LossTrials:
         inputs = self._inputs
-        order = EventOrder(abs(inputs.options.seed) + number)
+        order = numbered_order(inputs.options, number)
         (attempt,) = attempts(Question(), inputs.base_session, inputs.options, self._result.spec, [order])
         if attempt.result is None:  # the repeats of the release itself report an order that does not converge
             return self.first

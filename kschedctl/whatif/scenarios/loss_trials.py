@@ -9,23 +9,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
-from itertools import combinations
 from typing import NamedTuple, TypeAlias
 
 from msgspec import Struct, field
 
 from kschedctl.objects.node import Node
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import PODS
-from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.replica_nodes import is_replica
-from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
-from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
-from kschedctl.whatif.room import requests_of, shortages_by_pod
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
+from kschedctl.whatif.risks.loss_judge import LossJudge, outcome_of, possible_losses
+from kschedctl.whatif.room import requests_of
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.values import LimitedPool
@@ -71,24 +68,21 @@ class LossTrials:
     """
 
     def __init__(self, simulator: Simulator, tolerance: FailureTolerance, reach: ChangeReach) -> None:
-        simulator.api_state.commit_claims()  # once, not in every fork
-        simulator.sync()
-        self._simulator = simulator
+        self._judge = LossJudge(simulator, tolerance.mode)
         self._tolerance = tolerance
         self._reach = reach
-        self._nodes = failure_domains(simulator, FailureUnit.ZONES if tolerance.zones else FailureUnit.NODES)
-        self._spare_nodes = SpareNodes(simulator, needs_slack=False)
-        self._outcomes: dict[tuple[Loss, EventOrder | None], LossOutcome] = {}
-        losses = combinations(sorted(self._nodes), tolerance.zones or tolerance.nodes)
-        self.losses = {loss: self._pools_of(loss) for loss in losses if self._reached_nodes(loss)}
+        unit, count = tolerance.counts[0]
+        self._failures = {loss.failed: loss for loss in possible_losses(simulator, unit, count)}
+        self._outcomes: dict[tuple[Loss, int], LossOutcome] = {}
+        self.losses = {loss: self._pools_of(loss) for loss in self._failures if self._reached_nodes(loss)}
 
     def is_proven_safe(self, loss: Loss) -> bool:
         """Return whether a loss is survived in every order, so that it needs no trial."""
-        return loss not in self.losses or self._spare_nodes.covers_failure(
+        return loss not in self.losses or self._judge.proofs.covers_failure(
             self._reached_nodes(loss), self._tolerance.mode
         )
 
-    def outcome(self, loss: Loss, order: EventOrder | None = None) -> LossOutcome:
+    def outcome(self, loss: Loss, order: int = 0) -> LossOutcome:
         """Return what a loss does, by default in the order in which the cluster has settled."""
         if (loss, order) not in self._outcomes and not self.is_proven_safe(loss):
             with self.trial(loss, order) as result:
@@ -96,16 +90,13 @@ class LossTrials:
         return self._outcomes.setdefault((loss, order), LossOutcome())
 
     @contextmanager
-    def trial(
-        self, loss: Loss, order: EventOrder | None = None, only: Set[WorkloadKey] | None = None
-    ) -> Iterator[SimulationResult]:
+    def trial(self, loss: Loss, order: int = 0, only: Set[WorkloadKey] | None = None) -> Iterator[SimulationResult]:
         """Yield the result of a loss. It replaces the pods of the reached nodes, or `only` those of some workloads."""
-        failure = self._failure(loss)
+        failure = self._failures[loss]
         reached = set(self._reached_nodes(loss))
-        with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork:
+        with self._judge.fork(order) as fork:
             fork.reporting = ReportingOptions(None)
             api_state = fork.api_state
-            api_state.order = order or api_state.order
             for pod in filter(is_replica, api_state.pods_on(failure.nodes)):
                 if pod.spec.node_name not in reached or (only and api_state.workload_of(pod) not in only):
                     api_state.delete_pod(pod)
@@ -113,12 +104,12 @@ class LossTrials:
 
     def measure(self, loss: Loss, result: SimulationResult) -> LossOutcome:
         """Sum up a trial whose fork is still open."""
-        pods = self._tolerance.unaccepted(self._failure(loss), tuple(result.unscheduled), result.api_state)
-        lacking = shortages_by_pod(pods, result.session)
+        failure = self._tolerance.counted(outcome_of(self._failures[loss], result))
+        lacking = failure.shortages
         amounts = Counter[Harm]()
         causes: dict[WorkloadKey, set[Harm]] = {}
         owners = {}
-        for key, own_pods in by_workload(pods).items():
+        for key, own_pods in by_workload(failure.pending).items():
             owner = owners[key] = result.api_state.ownership.top_owner(own_pods[0].pod)
             nodes = self._reach.groups.group_of(key)
             without_room = [pod for pod in own_pods if pod.name in lacking]
@@ -129,16 +120,13 @@ class LossTrials:
                 causes[key].add(owner)
         return LossOutcome(amounts, causes, owners)
 
-    def _failure(self, loss: Loss) -> FatalFailure:
-        return FatalFailure(loss, (), nodes=tuple(node for domain in loss for node in self._nodes[domain]))
-
     def _reached_nodes(self, loss: Loss) -> Sequence[str]:
-        return [node for node in self._failure(loss).nodes if node not in self._reach.spared_nodes]
+        return [node for node in self._failures[loss].nodes if node not in self._reach.spared_nodes]
 
     def _pools_of(self, loss: Loss) -> LostPools:
         if self._tolerance.zones:
             return frozenset()
-        nodes = (self._simulator.api_state.find(Node, name) for name in loss)
+        nodes = (self._judge.settled.api_state.find(Node, name) for name in loss)
         return frozenset(LimitedPool.of(node) for node in nodes if node)
 
 

@@ -17,7 +17,6 @@ from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.contest import Contest
@@ -233,7 +232,7 @@ class _LossSearch:
     def _is_worse_in_most_orders(self, loss: Loss, harm: Harm) -> bool:
         order_count = min(self._impact.after.session.scheduler.options.orders or _ORDERS, _ORDERS)
         votes = Counter([True])  # the first order
-        for order in map(EventOrder, range(1, order_count)):
+        for order in range(1, order_count):
             if 2 * max(votes.values()) > order_count:
                 break
             votes[_is_worse(harm, self._before.outcome(loss, order), self._after.outcome(loss, order))] += 1

@@ -14,6 +14,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_co
 from kschedctl.whatif.beyond_help import pinned_workloads
 from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
@@ -43,20 +44,16 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
     domains = failure_domains(context.result.simulator, unit)
     unreached = frozenset(name for name, nodes in domains.items() if context.spared_nodes.issuperset(nodes))
     tolerance = replace(tolerance, unreached=unreached)
-    survived: list[FatalFailure] = []
-    on_survived = survived.append if context.result.spec.measures_slack else None
-    fatal_failures = tolerance.fatal_failures(context.result.simulator, context.observer, context.workers, on_survived)
+    result = context.result
+    judge = LossJudge(
+        result.simulator, tolerance.mode, context.observer, repeats=result.spec.measures_slack, origin=result
+    )
     max_failures = context.max_findings
-    failures = list(islice(fatal_failures, max_failures and max_failures + 1))
-    explained = (tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures])
-    violations = [
-        _failure_finding(failure, tracked_pods, unit.singular)
-        for failure in explained
-        for tracked_pods in group_by_reason(failure.pending, cause_key) or [[]]
-    ]
+    failures = list(islice(judge.failures(tolerance, context.workers), max_failures and max_failures + 1))
+    violations = loss_violations(failures[:max_failures], judge, tolerance)
     if max_failures and len(failures) > max_failures:
         violations.append(Violation(f"more than {max_failures} failures leave pods unscheduled", cause=OMITTED))
-    state = context.result.api_state
+    state = result.api_state
     pinned = pinned_workloads(state, to_zones=bool(tolerance.zones)) if tolerance.except_pinned else ()
     obstacles = {pod.workload for failure in failures for pod in failure.pending if failure.pins(pod, state)}
     return ExpectationResult(
@@ -64,12 +61,25 @@ def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> Expec
         title,
         ("survives", unit.value),
         tuple(violations),
-        tight_trials=tolerance.tight_trials(survived),
         pinned=tuple(sorted(pinned)),
         pinned_obstacles=tuple(sorted(obstacles)),
         tolerance=tolerance,
+        judge=judge,
         relative_title=f"the change does not make the loss of {loss_text} worse",
     )
+
+
+def loss_violations(
+    failures: Sequence[FatalFailure], judge: LossJudge, tolerance: FailureTolerance
+) -> list[Violation]:
+    """Describe some failures of a judge's first order, with one violation for each cause."""
+    unit = FailureUnit.ZONES if tolerance.zones else FailureUnit.NODES
+    explained = (judge.explained(failure, tolerance) for failure in failures)
+    return [
+        _failure_finding(failure, tracked_pods, unit.singular)
+        for failure in explained
+        for tracked_pods in group_by_reason(failure.pending, cause_key) or [[]]
+    ]
 
 
 def _failure_finding(failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str) -> Violation:

@@ -1,17 +1,15 @@
-"""Try the loss of each node of a pool as it is today, and ask the autoscaler about the losses that fail."""
+"""Report what the loss of one node does to a pool, and ask the autoscaler about the losses that fail."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from functools import cache
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.autoscaling.results import NewNode
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.findings.checks.cuts import cut_findings
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
@@ -19,45 +17,39 @@ from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import PoolNodeLoss
-from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.simulator import Simulator
-from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.growth.placeholders import harmed_workloads
+from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.growth.pools import MeasuredPool
-from kschedctl.whatif.orders import in_order
-from kschedctl.whatif.risks.disruption import Disruption
-from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.risks.rivalry import MAX_REPEATED_LOSSES, ORDERS_OF_A_LOSS, may_differ_in_other_orders
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.loss_judge import LossJudge, outcome_of
 from kschedctl.workloads.workload import WorkloadKey
 
 _NODES_IF_FAILING: Final = 30
+_ALL_PODS: Final = FailureTolerance()
+_MOVABLE_PODS: Final = FailureTolerance(except_pinned=True)
 
 
-class _LossTrial(Struct, frozen=True):
+class _DiagnosedLoss(Struct, frozen=True):
     """What the loss of one node does in one order of events.
 
     Attributes:
-        node: The lost node.
-        seed: The number of the order of events.
-        blocked: The workloads that lack pods. Those that only lack capacity come first.
-        new_nodes: The nodes that autoscalers add.
-        is_judged: Whether every displaced pod could be evaluated.
-        is_tight: Whether another order could give another result.
-        doubts: What the input lacks to evaluate the displaced pods.
-        pinned: The workloads that lack only pods which are pinned to the node.
+        failure: The outcome.
+        order: The number of the order of events.
+        blocked: The workloads that lack pods, apart from those whose pods could not be evaluated.
+        doubts: What the input lacks to evaluate those.
     """
 
-    node: str
-    seed: int
-    blocked: Sequence[BlockedWorkload]
-    new_nodes: Sequence[NewNode]
-    is_judged: bool
-    is_tight: bool
-    doubts: Sequence[Caveat]
-    pinned: frozenset[WorkloadKey]
+    failure: FatalFailure
+    order: int = 0
+    blocked: Sequence[BlockedWorkload] = ()
+    doubts: Sequence[Caveat] = ()
 
-    def without_pinned(self) -> _LossTrial:
-        return replace(self, blocked=[entry for entry in self.blocked if entry.workload not in self.pinned])
+    @property
+    def node(self) -> str:
+        return self.failure.failed[0]
+
+    @property
+    def unjudged(self) -> set[WorkloadKey]:
+        return set(self.failure.workloads) - {entry.workload for entry in self.blocked}
 
     @property
     def lacks_capacity(self) -> bool:
@@ -65,101 +57,99 @@ class _LossTrial(Struct, frozen=True):
 
 
 class PoolLosses:
-    """The node losses of one settled cluster, which they leave unchanged."""
+    """Reads the node losses of a `judge` by pool."""
 
-    def __init__(self, cluster: Cluster, simulator: Simulator, fail_mode: FailMode, observer: Observer) -> None:
+    def __init__(self, cluster: Cluster, judge: LossJudge, observer: Observer) -> None:
         self._cluster = cluster
-        self._simulator = simulator
-        self._fail_mode = fail_mode
+        self._judge = judge
         self._observer = observer
-        simulator.api_state.commit_claims()  # once, not in every fork
-        simulator.sync()
-        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
-        self._spare_nodes = SpareNodes(simulator, needs_slack=False)
+        self._diagnoses: dict[tuple[str, int, bool], _DiagnosedLoss] = {}
 
     def report(self, pool: MeasuredPool) -> PoolNodeLoss:
         """Return the worst loss of a pool's nodes. Only a failure lets a large pool skip some."""
-        nodes = pool.nodes
-        try_loss = cache(self._try)
-        trials: list[_LossTrial] = []
-        for done_count, node in enumerate(nodes):
-            if done_count >= _NODES_IF_FAILING and any(trial.without_pinned().blocked for trial in trials):
-                nodes = nodes[:done_count]
+        losses: list[FatalFailure] = []
+        pinned: set[WorkloadKey] = set()
+        has_failed = False
+        for loss in map(FatalFailure.of_node, pool.nodes):
+            if has_failed and len(losses) >= _NODES_IF_FAILING:
                 break
-            self._observer.progress("node losses", done_count, len(nodes))
-            if not self._spare_nodes.covers_failure([node], self._fail_mode):
-                trials.append(try_loss(node))
-        report = self._worst(trials, len(nodes), try_loss)
-        if not (pinned := {key for trial in trials for key in trial.pinned}):
+            self._observer.progress("node losses", len(losses), len(pool.nodes))
+            losses.append(loss)
+            movable = self._diagnosed(loss, _MOVABLE_PODS)
+            has_failed = has_failed or bool(movable.blocked)
+            pinned |= set(self._diagnosed(loss, _ALL_PODS).failure.workloads).difference(movable.failure.workloads)
+        report = self._worst(losses, _ALL_PODS)
+        if not pinned:
             return report
-        others = self._worst(
-            [trial.without_pinned() for trial in trials],
-            len(nodes),
-            lambda *loss, **options: try_loss(*loss, **options).without_pinned(),
-        )
+        others = self._worst(losses, _MOVABLE_PODS)
         return replace(report, pinned=list(map(named, sorted(pinned))), except_pinned=others)
 
-    def _worst(self, trials: list[_LossTrial], node_count: int, try_loss: Callable[..., _LossTrial]) -> PoolNodeLoss:
-        if not any(trial.blocked for trial in trials):
-            trials = [*trials, *self._in_other_orders(trials, try_loss)]
+    def _worst(self, losses: Sequence[FatalFailure], tolerance: FailureTolerance) -> PoolNodeLoss:
+        trials = [self._diagnosed(loss, tolerance) for loss in losses]
+        report = PoolNodeLoss(survives=False, nodes_tried=len(losses))
         if not (failed := [trial for trial in trials if trial.blocked]):
-            survives = True if all(trial.is_judged for trial in trials) else None
-            doubt = next((doubt for trial in trials for doubt in trial.doubts), None)
-            return _with_new_nodes(PoolNodeLoss(survives=survives, nodes_tried=node_count, doubt=doubt), trials)
+            unjudged = {key for trial in trials for key in trial.unjudged}
+            verdicts = self._judge.verdicts(
+                losses, lambda failure: not unjudged.issuperset(tolerance.counted(failure).workloads)
+            )
+            if not verdicts:
+                return self._survived(report, trials)
+            worst = self._diagnosed(verdicts[0].failure, tolerance, verdicts[0].failed_orders[0])
+            if not worst.blocked:
+                return self._survived(report, [*trials, worst])
+            failed = [worst]
+            report = replace(report, depends_on_order=not verdicts[0].fails)
         failed.sort(key=lambda trial: (not trial.lacks_capacity, -len(trial.blocked), trial.node))
-        report = PoolNodeLoss(survives=False, nodes_tried=node_count)
-        if self._cluster.autoscales or not self._simulator.session.has_autoscaler:
+        if self._cluster.autoscales or not self._judge.settled.session.has_autoscaler:
             return _with_failures(report, failed)
         previews = []
         for trial in failed:
-            preview = try_loss(trial.node, trial.seed, is_preview=True)
+            preview = self._diagnosed(trial.failure, tolerance, trial.order, is_preview=True)
             if preview.blocked:  # a loss that no new node makes up for is the worst
                 others = [other for other in failed if other is not trial]
                 return _with_failures(replace(report, survives_with_autoscaler=False), [preview, *others])
             previews.append(preview)
-        return _with_new_nodes(_with_failures(replace(report, survives_with_autoscaler=True), failed), previews)
+        report = _with_failures(replace(report, survives_with_autoscaler=True), failed)
+        return _with_new_nodes(report, (preview.failure.new_nodes for preview in previews))
 
-    def _in_other_orders(self, passed: list[_LossTrial], try_loss: Callable[..., _LossTrial]) -> Iterator[_LossTrial]:
-        """Repeat the first tight trials, until one fails."""
-        order_count = (self._cluster.options.orders or ORDERS_OF_A_LOSS) if self._cluster.transport is None else 1
-        for trial in [trial for trial in passed if trial.is_tight][:MAX_REPEATED_LOSSES]:
-            for seed in range(1, order_count):
-                yield (repeat := try_loss(trial.node, seed))
-                if repeat.blocked:
-                    return
+    def _survived(self, report: PoolNodeLoss, trials: Sequence[_DiagnosedLoss]) -> PoolNodeLoss:
+        """Report a pool in which no loss has failed. That is no yes if pods or orders were left out."""
+        cuts = self._judge.cuts if any(self._judge.is_cut(trial.failure) for trial in trials) else ()
+        doubts = [doubt for trial in trials for doubt in trial.doubts]
+        doubts += (caveat_of(finding, self._cluster.allowed_caveats) for finding in cut_findings(cuts))
+        is_complete = not (cuts or any(trial.unjudged for trial in trials))
+        report = replace(report, survives=True if is_complete else None, doubt=next(iter(doubts), None))
+        return _with_new_nodes(report, (self._judge.most_new_nodes(trial.failure) for trial in trials))
 
-    def _try(self, node: str, seed: int = 0, *, is_preview: bool = False) -> _LossTrial:
-        loss = Disruption(DisruptionKind.NODE_LOSS, (node,), fail_mode=self._fail_mode)
-        with self._simulator.fork(without=self._spare_nodes.inert_pods) as fork, in_order(fork, seed):
-            api_state = fork.api_state
-            earlier_reads = api_state.order.read_count
-            api_state.template_daemon_pods = self._daemon_pods
-            if is_preview:
-                api_state.autoscaling = replace(api_state.autoscaling, enabled=True)
-                api_state.scale_up.unmodeled = []  # the verdict does not rest on a preview
-            fork.measure_slack()
-            result = loss.simulate(fork)
-            keys = harmed_workloads(result)
+    def _diagnosed(
+        self, loss: FatalFailure, tolerance: FailureTolerance, order: int = 0, *, is_preview: bool = False
+    ) -> _DiagnosedLoss:
+        """Return a loss with the workloads that count, those that lack only capacity first."""
+        key = loss.failed[0], order, is_preview
+        if key not in self._diagnoses:
+            first = self._judge.outcome(loss)
+            is_harmless = not (order or is_preview or _ALL_PODS.counted(first).workloads)
+            self._diagnoses[key] = _DiagnosedLoss(first) if is_harmless else self._diagnose(loss, order, is_preview)
+        trial = self._diagnoses[key]
+        failure = tolerance.counted(trial.failure)
+        blocked = [entry for entry in trial.blocked if entry.workload in failure.workloads]
+        return replace(trial, failure=failure, blocked=sorted(blocked, key=lambda entry: not entry.lacks_room))
+
+    def _diagnose(self, loss: FatalFailure, order: int, is_preview: bool) -> _DiagnosedLoss:
+        with self._judge.trial(loss, order, autoscales=is_preview) as result:
+            failure = _ALL_PODS.counted(outcome_of(loss, result))
             diagnoser = Diagnoser(self._cluster, {}, diagnoses=False)
-            blocked = diagnoser(loss, result, keys) if keys else {}
-            return _LossTrial(
-                node,
-                seed,
-                sorted(blocked.values(), key=lambda entry: not entry.lacks_room),
-                api_state.scale_up.nodes,
-                is_judged=len(blocked) == len(keys),
-                is_tight=may_differ_in_other_orders(result, earlier_reads),
-                doubts=ranked_doubts(diagnoser.caveats),
-                pinned=frozenset(keys).difference(harmed_workloads(result, except_pinned_to=[node])),
-            )
+            keys = failure.workloads
+            blocked = diagnoser(loss.disruption(self._judge.mode), result, keys) if keys else {}
+        return _DiagnosedLoss(failure, order, list(blocked.values()), ranked_doubts(diagnoser.caveats))
 
 
-def _with_new_nodes(report: PoolNodeLoss, trials: Sequence[_LossTrial]) -> PoolNodeLoss:
-    new_nodes = max((trial.new_nodes for trial in trials), key=len, default=())
-    return replace(report, new_nodes=len(new_nodes), autoscaler=new_nodes[0].autoscaler.value) if new_nodes else report
+def _with_new_nodes(report: PoolNodeLoss, new_nodes_by_loss: Iterable[Sequence[str]]) -> PoolNodeLoss:
+    autoscalers = max(new_nodes_by_loss, key=len, default=())
+    return replace(report, new_nodes=len(autoscalers), autoscaler=autoscalers[0]) if autoscalers else report
 
 
-def _with_failures(report: PoolNodeLoss, failed: Sequence[_LossTrial]) -> PoolNodeLoss:
+def _with_failures(report: PoolNodeLoss, failed: Sequence[_DiagnosedLoss]) -> PoolNodeLoss:
     worst = failed[0]
     return replace(
         report,
@@ -167,5 +157,4 @@ def _with_failures(report: PoolNodeLoss, failed: Sequence[_LossTrial]) -> PoolNo
         first=blocked_report(worst.blocked[0]),
         workloads=[named(entry.workload) for entry in worst.blocked],
         lacks_capacity=worst.lacks_capacity,
-        depends_on_order=bool(worst.seed),
     )

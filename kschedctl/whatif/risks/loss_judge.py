@@ -1,0 +1,455 @@
+"""Judge the loss of nodes or zones, for every command that asks about one.
+
+A loss is proven safe, or else simulated in the order of the input. If it passes narrowly, it is repeated in other
+orders. It fails if the first order or most orders fail, and is in doubt if fewer do. Each outcome is kept with all its
+pods, so that several thresholds can read it.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import cached_property, partial
+from itertools import combinations
+from math import comb, inf
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.phrases import plural
+from kschedctl.observer import SILENT, Observer
+from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
+from kschedctl.parallel.forks import forked_map
+from kschedctl.simulation.attachments import blocked_by_volumes
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.store import Key
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.cuts import Cut, OrderBudget
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.orders import (
+    ENOUGH_SLACK,
+    Course,
+    OrderComparison,
+    Question,
+    attempts,
+    can_repeat,
+    default_orders,
+    describe_failure,
+    describe_unscheduled,
+    in_order,
+    numbered_order,
+    slack_of,
+    spare_runs,
+)
+from kschedctl.whatif.risks.disruption import FailureUnit, failure_domains
+from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
+from kschedctl.whatif.risks.rivalry import may_differ_in_other_orders
+from kschedctl.whatif.room import shortages_by_pod
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+
+if TYPE_CHECKING:
+    from kschedctl.admission.admitted_pod import AdmittedPod
+
+MAX_LOSSES: Final = 20_000
+
+
+def is_failure(failed_orders: Collection[int], order_count: int) -> bool:
+    """Return whether a loss fails, given the numbers of the orders that fail. The order of the input is 0."""
+    return 0 in failed_orders or fails_in_most_orders(failed_orders, order_count)
+
+
+def fails_in_most_orders(failed_orders: Collection[int], order_count: int) -> bool:
+    """Return whether more than half of the orders fail."""
+    return 2 * len(failed_orders) > order_count
+
+
+def possible_losses(
+    settled: Simulator, unit: FailureUnit, count: int, unreached: frozenset[str] = frozenset()
+) -> list[FatalFailure]:
+    """Return each way to lose `count` nodes or zones at once, before it is tried.
+
+    Raises:
+        UsageError: There are too many combinations to try.
+    """
+    nodes_by_domain = failure_domains(settled, unit)
+    if (total := comb(len(nodes_by_domain), count)) > MAX_LOSSES:
+        raise UsageError(
+            f"too many failures to simulate: {total} combinations of {count} out of {len(nodes_by_domain)} {unit}",
+            hint=f"The limit is {MAX_LOSSES}. Lower the number of simultaneous failures.",
+        )
+    return [
+        FatalFailure(failed, nodes=tuple(node for domain in failed for node in nodes_by_domain[domain]))
+        for failed in combinations(sorted(nodes_by_domain), count)
+        if not unreached.issuperset(failed)
+    ]
+
+
+class LossVerdict(Struct, frozen=True):
+    """A loss that passes in the order of the input, but not in all.
+
+    Attributes:
+        failure: Its outcome in the first order that fails.
+        failed_orders: The numbers of the orders that fail.
+        order_count: How many orders it gets, including that of the input.
+    """
+
+    failure: FatalFailure
+    failed_orders: Sequence[int]
+    order_count: int
+
+    @property
+    def fails(self) -> bool:
+        """Whether it is a failure, and not only a doubt."""
+        return is_failure(self.failed_orders, self.order_count)
+
+
+class _Outcome(NamedTuple):
+    """One trial. It has a `course` if other orders could give another result."""
+
+    failure: FatalFailure
+    course: Course | None = None
+    slack: float = inf
+
+
+class _LossSimulator:
+    """Simulates losses in forks of one settled cluster. It can be sent to a worker process.
+
+    Args:
+        settled: The cluster, which must not change while this object is in use.
+        mode: What happens to the nodes that fail.
+        repeats: Whether to measure if other orders could give another result.
+        varies: Whether those would also start from other placements.
+    """
+
+    def __init__(self, settled: Simulator, mode: FailMode, *, repeats: bool = False, varies: bool = False) -> None:
+        settled.api_state.commit_claims()  # once, not in every fork
+        settled.sync()
+        self.settled = settled
+        self.mode = mode
+        self.proofs = SpareNodes(settled, needs_slack=varies)
+        self._repeats = repeats
+        self._varies = varies
+        self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
+
+    def outcome(self, loss: FatalFailure) -> _Outcome:
+        """Return what a loss does in the order of the input."""
+        if self.proofs.covers_failure(loss.nodes, self.mode):
+            return _Outcome(loss)
+        with self.settled.fork(without=self.proofs.inert_pods) as fork:
+            earlier_reads = fork.api_state.order.read_count
+            if self._repeats:
+                fork.measure_slack().skips_hopeless_pods = True
+            result = self.simulate(loss, fork)
+            failure = outcome_of(loss, result)
+            if not self._repeats or (slack := slack_of(fork)) >= ENOUGH_SLACK:
+                return _Outcome(failure)
+            is_tight = self._varies or may_differ_in_other_orders(result, earlier_reads)
+            return _Outcome(failure, Course.of(result, passes=True) if is_tight else None, slack)
+
+    def simulate(self, loss: FatalFailure, fork: Simulator) -> SimulationResult:
+        if fork.api_state.template_daemon_pods is None:
+            fork.api_state.template_daemon_pods = self._daemon_pods
+        return loss.disruption(self.mode).simulate(fork)
+
+
+def outcome_of(loss: FatalFailure, result: SimulationResult) -> FatalFailure:
+    """Sum up the trial of a loss, whose fork must still be open."""
+    failure = loss.with_pending(result.unscheduled, result.api_state)
+    scale_up = result.api_state.scale_up
+    return replace(
+        failure,
+        shortages=shortages_by_pod(failure.pending, result.session),
+        unattached=tuple(blocked_by_volumes(result.session, result.tasks)),
+        new_nodes=tuple(node.autoscaler.value for node in scale_up.nodes),
+        autoscaler_assumptions=tuple(scale_up.unmodeled),
+    )
+
+
+class LossJudge:
+    """The losses of one settled cluster, which they leave unchanged.
+
+    Args:
+        settled: The cluster, which must not change while this object is in use.
+        mode: What happens to the nodes that fail.
+        observer: Receives progress updates.
+        repeats: Whether the caller will ask for `verdicts`.
+        origin: The simulation that has led to the cluster. If that has changed anything, other orders repeat it.
+    """
+
+    def __init__(
+        self,
+        settled: Simulator,
+        mode: FailMode,
+        observer: Observer = SILENT,
+        *,
+        repeats: bool = False,
+        origin: SimulationResult | None = None,
+    ) -> None:
+        self.settled = settled
+        self.mode = mode
+        self._observer = observer
+        self._origin = origin
+        self._options = options = settled.session.scheduler.options
+        self._repeats = repeats and can_repeat(settled.session, options, origin.spec if origin else SimulationSpec())
+        self._varies = self._repeats and origin is not None and _has_changed_cluster(origin)
+        self._first = _LossSimulator(settled, mode, repeats=self._repeats, varies=self._varies)
+        self._outcomes: dict[tuple[tuple[str, ...], int], _Outcome] = {}
+        self._order_counts: dict[tuple[str, ...], int] = {}
+        self._origin_succeeds: dict[int, bool] = {}
+        self._budget = OrderBudget(options.orders)
+
+    @classmethod
+    def after(cls, origin: SimulationResult, mode: FailMode, observer: Observer = SILENT) -> LossJudge:
+        """Return a judge whose other orders first repeat a simulation, once for all losses."""
+        return cls(origin.simulator, mode, observer, repeats=True, origin=origin)
+
+    @property
+    def proofs(self) -> SpareNodes:
+        """Settles the losses that need no trial."""
+        return self._first.proofs
+
+    @property
+    def cuts(self) -> Sequence[Cut]:
+        """What the budget has left out so far."""
+        return self._budget.cuts
+
+    def required_losses(self, tolerance: FailureTolerance) -> list[FatalFailure]:
+        """Return the losses that a tolerance asks about, the zones first."""
+        kinds = (possible_losses(self.settled, *kind, tolerance.unreached) for kind in tolerance.counts)
+        return [loss for losses in kinds for loss in losses]
+
+    def outcome(self, loss: FatalFailure) -> FatalFailure:
+        """Return what a loss does in the order of the input, with all its pods."""
+        if (loss.failed, 0) not in self._outcomes:
+            self._outcomes[loss.failed, 0] = self._first.outcome(loss)
+        return self._outcomes[loss.failed, 0].failure
+
+    def failures(self, tolerance: FailureTolerance, workers: Workers = IN_PROCESS) -> Iterator[FatalFailure]:
+        """Yield the zone losses that fail in the order of the input, or if there are none, the node losses."""
+        for unit, count in tolerance.counts:
+            if skip_reason := _skip_reason(unit, count, len(failure_domains(self.settled, unit))):
+                yield FatalFailure((), skip_reason=skip_reason)
+                return
+            has_failure = False
+            losses = possible_losses(self.settled, unit, count, tolerance.unreached)
+            for outcome in self._outcomes_of(losses, unit, workers):
+                if (failure := tolerance.counted(outcome)).pending:
+                    has_failure = True
+                    yield failure
+            if has_failure:
+                return
+
+    def explained(self, failure: FatalFailure, tolerance: FailureTolerance) -> FatalFailure:
+        """Repeat a failure to record its pods' reasons, which the search skips for speed."""
+        if failure.skip_reason or (inspect := self.settled.reporting.inspect) is None:
+            return failure
+        with failure.disruption(self.mode).trial(self.settled, inspect, without=self._inert_pods) as result:
+            repeated = tolerance.counted(failure.with_pending(result.unscheduled, result.api_state))
+        return repeated if repeated.pending else failure
+
+    def _outcomes_of(self, losses: list[FatalFailure], unit: FailureUnit, workers: Workers) -> Iterator[FatalFailure]:
+        if workers.forks and not self.settled.session.is_self_contained:
+            workers = Workers(workers.jobs or 1, folder=workers.folder)
+        title = f"{unit.singular} losses"
+        if not workers.is_this_process:
+            # Proofs share what they learn about each workload, so each process would repeat that work.
+            for done_count, loss in enumerate(losses):
+                self._observer.progress(title, done_count, len(losses))
+                if self.proofs.covers_failure(loss.nodes, self.mode):
+                    self.outcome(loss)
+        untried = [loss for loss in losses if (loss.failed, 0) not in self._outcomes]
+        arriving = parallel_map(_LossSimulator.outcome, self._first, untried, workers)
+        for done_count, loss in enumerate(losses):
+            self._observer.progress(title, done_count, len(losses))
+            while (loss.failed, 0) not in self._outcomes:  # a pool of workers answers in any order
+                outcome = next(arriving)
+                self._outcomes[outcome.failure.failed, 0] = outcome
+                self.settled.api_state.scale_up.add_assumptions(outcome.failure.autoscaler_assumptions)
+            yield self.outcome(loss)
+        next(arriving, None)  # lets the workers end
+
+    def verdicts(
+        self,
+        losses: Iterable[FatalFailure],
+        is_fatal: Callable[[FatalFailure], bool],
+        *,
+        stops_early: bool = False,
+        first_order: int = 1,
+    ) -> list[LossVerdict]:
+        """Repeat those of some losses that pass narrowly, and return those that do not always pass.
+
+        Failures come before doubts, and then the tightest first. With `stops_early`, one order is enough in which a
+        loss or the `origin` fails, so a search saves time if it starts with a `first_order` that is likely to.
+        """
+        counts = {loss.failed: self._order_count(loss) for loss in self._tightest(losses, is_fatal)}
+        numbers = sorted(range(1, max(counts.values(), default=1)), key=lambda number: number < first_order)
+        failed_orders: dict[tuple[str, ...], list[int]] = {failed: [] for failed in counts}
+        jobs = self._options.jobs if self.settled.session.is_self_contained else 1
+        with closing(forked_map(partial(self._outcomes_in, counts), numbers, jobs)) as results:
+            for done_count, number in enumerate(numbers, 1):
+                self._observer.progress("orders of events", done_count, len(numbers) + 1)
+                failures, origin_succeeds = next(results)
+                self._origin_succeeds.setdefault(number, origin_succeeds)
+                for failure in failures:
+                    self._outcomes[failure.failed, number] = _Outcome(failure)
+                    failed_orders[failure.failed] += [number] if is_fatal(failure) else []
+                if stops_early and (any(failed_orders.values()) or not origin_succeeds):
+                    break
+        verdicts = (
+            LossVerdict(self._outcomes[failed, own[0]].failure, own, counts[failed])
+            for failed, own in failed_orders.items()
+            if own
+        )
+        return sorted(verdicts, key=lambda verdict: not verdict.fails)
+
+    @property
+    def confirms_origin(self) -> bool:
+        """Whether the `origin` has been repeated for the losses in all its own orders, and always succeeds."""
+        if self._origin is None or not self._varies:
+            return False
+        count = self._options.orders or default_orders(has_evictions=bool(self._origin.evictions))
+        return all(self._origin_succeeds.get(number) for number in range(1, count))
+
+    def most_new_nodes(self, loss: FatalFailure) -> Sequence[str]:
+        """Return the autoscaler of each node that a loss gets, in the order so far that needs the most."""
+        keys = ((loss.failed, number) for number in range(self._order_counts.get(loss.failed, 1)))
+        return max((self._outcomes[key].failure.new_nodes for key in keys if key in self._outcomes), key=len)
+
+    def is_cut(self, loss: FatalFailure) -> bool:
+        """Return whether the budget has denied a loss some of its orders."""
+        return loss.failed in self._order_counts and self._order_counts[loss.failed] < self._wanted_orders(loss)
+
+    def _wanted_orders(self, loss: FatalFailure) -> int:
+        return self._options.orders or default_orders(has_evictions=self._course(loss).has_evictions)
+
+    def _course(self, loss: FatalFailure) -> Course:
+        course = self._outcomes[loss.failed, 0].course
+        assert course is not None
+        return course
+
+    def _tightest(
+        self, losses: Iterable[FatalFailure], is_fatal: Callable[[FatalFailure], bool]
+    ) -> list[FatalFailure]:
+        passed = [loss for loss in losses if self._repeats and not is_fatal(self.outcome(loss))]
+        tight = (loss for loss in passed if self._outcomes[loss.failed, 0].course)
+        return sorted(tight, key=lambda loss: (self._outcomes[loss.failed, 0].slack, loss.title))
+
+    def _order_count(self, loss: FatalFailure) -> int:
+        """Charge the budget. The loss that first needs an order also pays for building the cluster in it."""
+        if loss.failed not in self._order_counts:
+            course = self._course(loss)
+            wanted = self._wanted_orders(loss)
+            is_built = wanted <= max(self._order_counts.values(), default=0)
+            setup_cycles = len(self._origin.tasks) if self._origin and self._varies and not is_built else 0
+            cycles = 1 + course.cycles + setup_cycles
+            self._order_counts[loss.failed] = self._budget.take(loss.title, wanted, cycles, is_roomy=course.is_roomy)
+        return self._order_counts[loss.failed]
+
+    def _outcomes_in(self, counts: Mapping[tuple[str, ...], int], number: int) -> tuple[list[FatalFailure], bool]:
+        """Return the outcomes in one order of the losses that get it, and whether the `origin` succeeds in it."""
+        wanted = [failed for failed, count in counts.items() if number < count]
+        known = [self._outcomes[failed, number].failure for failed in wanted if (failed, number) in self._outcomes]
+        if len(known) == len(wanted):
+            return known, self._origin_succeeds[number]
+        outcomes = []
+        rebuilt = self.rebuilt(number) if self._varies else None
+        with self._fork(rebuilt, number) as ordered:
+            ordered.api_state.scale_up.unmodeled = []  # the number of processes must not change the findings
+            for loss in (self._outcomes[failed, 0].failure for failed in wanted):
+                with ordered.fork(without=self._inert_pods) as fork:
+                    outcomes.append(outcome_of(loss, self._first.simulate(loss, fork)))
+        return outcomes, rebuilt.succeeds if rebuilt else not self._varies
+
+    @cached_property
+    def _inert_pods(self) -> Container[Key]:
+        return self.proofs.inert_pods
+
+    def rebuilt(self, number: int) -> SimulationResult | None:
+        """Repeat the `origin` in another order. Return None if it does not converge, which its own repeats report."""
+        origin = self._origin
+        assert origin is not None
+        gc.collect(1)  # the last order's cluster is full of reference cycles, and the CLI defers collection
+        order = numbered_order(self._options, number)
+        (attempt,) = attempts(Question(problem=lambda _: ""), origin.base_session, self._options, origin.spec, [order])
+        return attempt.result
+
+    def fork(self, number: int = 0) -> AbstractContextManager[Simulator]:
+        """Yield a fork of the cluster in one of the orders, without the pending pods that cannot matter."""
+        return self._fork(self.rebuilt(number) if number and self._varies else None, number)
+
+    @contextmanager
+    def _fork(self, rebuilt: SimulationResult | None, number: int) -> Iterator[Simulator]:
+        if rebuilt is not None:
+            rebuilt.api_state.commit_claims()
+            with rebuilt.simulator.fork(without=self._inert_pods) as fork:
+                yield fork
+        else:
+            with self.settled.fork(without=self._inert_pods) as fork, in_order(fork, number):
+                yield fork
+
+    @contextmanager
+    def trial(self, loss: FatalFailure, number: int = 0, *, autoscales: bool = False) -> Iterator[SimulationResult]:
+        """Yield the result of a loss while its fork is open. `autoscales` previews the cluster's autoscalers."""
+        with self.fork(number) as fork:
+            if autoscales:
+                fork.api_state.autoscaling = replace(fork.api_state.autoscaling, enabled=True)
+                fork.api_state.scale_up.unmodeled = []  # the verdict does not rest on a preview
+            yield self._first.simulate(loss, fork)
+
+    def comparison(self, verdict: LossVerdict, tolerance: FailureTolerance) -> OrderComparison:
+        """Describe a verdict as a question about the `origin`, which a search for fixes can ask again."""
+        origin = self._origin
+        loss = verdict.failure
+        course = self._course(loss)
+        assert origin is not None
+        problem = partial(_problem_after, loss, tolerance)
+        question = Question(loss.disruption(self.mode).after_changes, problem, loss.title, course, failed=loss.failed)
+        others = (numbered_order(self._options, number) for number in range(1, verdict.order_count))
+        orders = [origin.spec.order, *others]
+        failed_orders = [orders[number] for number in verdict.failed_orders]
+        (failure,) = attempts(question, origin.base_session, self._options, origin.spec, failed_orders[:1])
+        runs = spare_runs(course, origin.base_session, self._options, len(orders))
+        return OrderComparison(question, orders, failed_orders, failure, runs)
+
+
+def fatal_failures(
+    settled: Simulator, tolerance: FailureTolerance, observer: Observer = SILENT
+) -> Iterator[FatalFailure]:
+    """Yield the losses that a cluster does not survive in the order in which it has settled."""
+    return LossJudge(settled, tolerance.mode, observer).failures(tolerance)
+
+
+def fatal_again(loss: FatalFailure, settled: Simulator, tolerance: FailureTolerance) -> FatalFailure | None:
+    """Try one loss that is likely to fail, and so without any proof. Return it if it does."""
+    with loss.disruption(tolerance.mode).trial(settled) as result:
+        failure = tolerance.counted(loss.with_pending(result.unscheduled, result.api_state))
+    return failure if failure.pending else None
+
+
+def _has_changed_cluster(origin: SimulationResult) -> bool:
+    spec = origin.spec
+    has_moved_pods = origin.evictions or any(pod.placed for pod in origin.tasks)
+    return bool(spec.manifests or spec.changes or spec.pruned or has_moved_pods)
+
+
+def _problem_after(loss: FatalFailure, tolerance: FailureTolerance, result: SimulationResult) -> str:
+    if not result.unscheduled:
+        return describe_failure(result)
+    failure = tolerance.counted(loss.with_pending(result.unscheduled, result.api_state))
+    return describe_unscheduled(failure.pending) if failure.pending else ""
+
+
+def _skip_reason(unit: FailureUnit, count: int, domain_count: int) -> str:
+    if count <= domain_count:
+        return ""
+    reason = f"the cluster has only {domain_count}"
+    if unit is FailureUnit.ZONES and not domain_count:
+        reason = (
+            f"no node has the label {ZONE_KEYS[0]}; label them with their real zones, "
+            "or test the loss of nodes instead"
+        )
+    return f"cannot simulate the loss of {plural(count, unit.singular)}: {reason}"
