@@ -37,6 +37,7 @@ class Bystanders:
         self._pod = pod
         self._reasons = reasons
         self._cluster = cluster
+        self._nearly_tolerated: dict[Taint, bool] = {}
 
     def to_set_aside(self) -> frozenset[str]:
         """Return the names of the bystanders that the diagnosis should ignore. At least one node always remains."""
@@ -90,8 +91,10 @@ class Bystanders:
 
     def _is_nearly_tolerated(self, taint: Taint, node: Node) -> bool:
         """Return whether a toleration seems meant for the taint, for example with the right key but a wrong value."""
-        mismatches = compare_taints([taint], field_of(node, "spec", "taints"), self._pod.spec.tolerations)
-        return all(mismatch.distance < Distance.UNRELATED for mismatch in mismatches)
+        if taint not in self._nearly_tolerated:
+            mismatches = compare_taints([taint], field_of(node, "spec", "taints"), self._pod.spec.tolerations)
+            self._nearly_tolerated[taint] = all(mismatch.distance < Distance.UNRELATED for mismatch in mismatches)
+        return self._nearly_tolerated[taint]
 
     def _was_added_later(self, taint: Taint, node: Node) -> bool:
         """Return whether a taint came after the node was in use, so that it does not show what the node is for."""

@@ -33,6 +33,7 @@ from kschedctl.objects.json_patch import pointer, pointer_tokens
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.selectors import EVERYTHING
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -404,13 +405,14 @@ def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[W
 def bound_pods_of(workload: WorkloadKey, cluster: ClusterState) -> list[PodRecord]:
     """Return the pods of a workload that are on a node."""
     pods = cluster.pods
-    # Looking up every pod's topmost owner is slow, so first filter the classes of equivalent pods by the name of their
-    # controller. Kubernetes names a ReplicaSet after its Deployment.
-    prefix = workload.name if workload.kind in ("Deployment", "StatefulSet") else ""
-    controllers = [pod_class.controller for pod_class in pods.classes.since(0)]
-    controller_names = ["" if controller is None else controller.name for controller in controllers]
-    class_has_prefix = np.array([name.startswith(prefix) for name in controller_names], bool)
-    is_bound = pods.node >= 0
-    candidate_ids = np.flatnonzero(class_has_prefix[pods.pod_class] & is_bound).tolist()
+    # Looking up every pod's topmost owner is slow, so first filter the classes of equivalent pods by their namespace
+    # and the name of their controller. Kubernetes names a ReplicaSet after its Deployment.
+    is_candidate = np.ones(len(pods.classes), bool)
+    if workload.kind in ("Deployment", "StatefulSet"):
+        is_candidate[:] = False
+        for index in pods.classes.matching_indexes(EVERYTHING, [workload.namespace]):
+            controller = pods.classes[index].controller
+            is_candidate[index] = controller is not None and controller.name.startswith(workload.name)
+    candidate_ids = np.flatnonzero(is_candidate[pods.pod_class] & (pods.node >= 0)).tolist()
     candidates = (pods.records[pod_id] for pod_id in candidate_ids)
     return pods_by_owner(candidates, cluster).get(workload, [])

@@ -157,7 +157,7 @@ def _has_resource_claims(pod: Pod, cluster: Cluster) -> bool:
 
 def _requests_dra_extended_resource(pod: Pod, cluster: Cluster) -> bool:
     """Return whether a pod requests an extended resource that a DeviceClass provides."""
-    device_classes = [api_object for api_object in cluster.objects if isinstance(api_object, DeviceClass)]
+    device_classes = cluster.session.cluster.objects.all(DeviceClass).values()
     if not device_classes:
         return False
     dra_resources = {

@@ -83,7 +83,6 @@ def with_order_fix(
     first: SimulationResult | None = None,
 ) -> RepeatedQuestion:
     """Return a question whose orders disagree, with a fix if one makes them all pass."""
-    first = first or _first_result(comparison.question, session, options, spec)
     fixes = _fixes_for_all_orders(comparison, session, options, spec, first)
     return next((RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison))
 
@@ -106,7 +105,7 @@ def _fixes_for_all_orders(
     session: Session,
     options: SchedulingOptions,
     spec: SimulationSpec,
-    first: SimulationResult,
+    first: SimulationResult | None,
 ) -> list[tuple[Fix, str]]:
     """Return at most one fix, with its steps as a clause."""
     if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
@@ -116,6 +115,7 @@ def _fixes_for_all_orders(
     )
     from kschedctl.reports.suggest.build import fix_report
 
+    first = first or _first_result(comparison.question, session, options, spec)
     if (fix := fix_for_all_orders(comparison, session, options, spec, first)) is None:
         return []
     steps = fix_report(fix).steps

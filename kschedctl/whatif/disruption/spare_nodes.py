@@ -24,6 +24,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -121,6 +122,7 @@ class SpareNodes:
         self._needs_slack = needs_slack
         self._crowding = Crowding(simulator.session)
         self._replacements: dict[Hashable, _Replacement] = {}
+        self._guesses: dict[int, FeasibleNodes] = {}
         self._profiles_that_score: set[str] = set()
         self._displaced: dict[tuple[str, ...], list[tuple[Pod, _Replacement]] | None] = {}
 
@@ -365,10 +367,18 @@ class SpareNodes:
         """Return a replacement's nodes, or until they are known, the selected ones that have the requests free."""
         if kind in self._replacements:
             return self._replacements[kind].feasible
+        if running.index not in self._guesses:
+            cluster = self._simulator.session.cluster
+            has_capacity = (self._free >= cluster.pods.classes.requests[running.index][:, None]).all(axis=0)
+            selected = required_node_mask(running.spec, cluster) & cluster.present.mask
+            self._guesses[running.index] = FeasibleNodes(running, has_capacity & selected)
+        return self._guesses[running.index]
+
+    @cached_property
+    def _free(self) -> Ints:
+        """What each node has free, int64 (R, N). NumPy reduces over the first axis much faster."""
         cluster = self._simulator.session.cluster
-        free = (cluster.nodes.allocatable - cluster.usage.requested).clip(0)
-        has_capacity = (free >= cluster.pods.classes.requests[running.index]).all(axis=1)
-        return FeasibleNodes(running, has_capacity & required_node_mask(running.spec, cluster) & cluster.present.mask)
+        return (cluster.nodes.allocatable - cluster.usage.requested).clip(0).T.copy()
 
     def _is_independent(self, pod: Pod) -> bool:
         """Return whether a pod is replaced at once, whatever happens to other pods."""
