@@ -102,3 +102,13 @@ def test_explain_ignores_free_capacity_on_tainted_nodes(document):
 def test_utilization_ignores_tainted_nodes(document, command):
     cpu = chart(document(command, "large.json"), UtilizationStrips).strips[0]
     assert cpu.told == "8 free on 3 nodes, at most 4 on one node"
+
+
+def test_reserved_node_is_filed_under_its_taint(document, tmp_path):
+    """As in the table, although the selector rejects more nodes."""
+    ssd = node("ssd", labels={"disk": "ssd"})
+    (tmp_path / "pod.json").write_text(json.dumps(pod("web", nodeSelector={"disk": "ssd"})))
+
+    groups = chart(document("explain", "pod.json", objects=[ssd]), NodeGrid).groups
+
+    assert [[name for name, _ in group.nodes] for group in groups] == [["ssd"], ["a", "b", "c"], ["tainted"]]

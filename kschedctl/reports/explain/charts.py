@@ -13,6 +13,7 @@ from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.resource_shortage import node_scope
+from kschedctl.reports.explain.screen_tables import nodes_by_reasons
 from kschedctl.reports.explain.sentences import ranked_nodes
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_nodes
 from kschedctl.reports.free_capacity.node_grid import capacity_grid
@@ -143,11 +144,14 @@ def _feasible_groups(report: Explanation) -> Iterator[NodeGroup]:
 def _rejected_groups(report: Explanation) -> Iterator[NodeGroup]:
     """Group the nodes that are not feasible by their main reason.
 
-    Insufficient resources come last, since freeing them does not help on a node that fails another filter.
+    As in the table, a node that is reserved for other pods has its taint. Insufficient resources come last, since
+    freeing them does not help on a node that fails another filter.
     """
     ungrouped_nodes = {node.name: node for node in report.nodes if not node.feasible}
+    reserved = {name for row in nodes_by_reasons(report) if row.standing == "reserved" for name in row.nodes}
     for reason in sorted(report.reasons, key=lambda reason: reason.plugin == NodeResourcesFit.spec.name):
-        nodes = [ungrouped_nodes.pop(node_name) for node_name in reason.nodes if node_name in ungrouped_nodes]
+        names = (name for name in reason.nodes if reason.is_lasting_taint or name not in reserved)
+        nodes = [ungrouped_nodes.pop(name) for name in names if name in ungrouped_nodes]
         if nodes:
             # The amounts in the full text may come from nodes that are now in another group.
             is_partial = reason.needs is not None and len(nodes) < len(reason.nodes)

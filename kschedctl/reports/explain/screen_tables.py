@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked_facts import RejectingNodes
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.sentences import all_replicas_blocks
@@ -69,8 +70,13 @@ def eviction_tables(report: Explanation, *, is_screen: bool) -> Iterator[Table]:
 def nodes_table(report: Explanation) -> FilterTable:
     """Tabulate why nodes are filtered out."""
     title = "why not for a new pod" if _is_additional_pod(report) else "why not"
+    return filter_table(title, nodes_by_reasons(report))
+
+
+def nodes_by_reasons(report: Explanation) -> list[RejectingNodes]:
+    """Group the nodes that are filtered out."""
     owner = report.pod.workload or report.pod.owner
-    return filter_table(title, rejecting_nodes(report.reasons, () if report.feasible else None, owner))
+    return rejecting_nodes(report.reasons, () if report.feasible else None, owner)
 
 
 def _is_additional_pod(report: Explanation) -> bool:
