@@ -72,9 +72,10 @@ def with_fixes(
             results = _advice_results(report, index, risks, check_with)
             report = _with_revised_advice(report, results)
             fixes = results.fixes
-        fixes_by_group[index] = [limited_by(fix, STILL_FAILS) for fix in fixes] if report.failing else fixes
+        fixes_by_group[index] = fixes
         if only_first_step and not _may_all_merge(report, fixes_by_group):
             break
+    fixes_by_group = _with_tested_claims(report, open_groups, fixes_by_group)
     combined = None
     for parts in _parts_to_combine(report, fixes_by_group, only_first_step=only_first_step) if is_small else ():
         combined = _combined_fix(report, parts, check_with)
@@ -84,6 +85,19 @@ def with_fixes(
                 for index, fixes in fixes_by_group.items()
             }
     return _with_reported_fixes(report, fixes_by_group, combined)
+
+
+def _with_tested_claims(
+    report: Check, open_groups: Sequence[Sequence[FoundRisk]], fixes_by_group: _FixesByGroup
+) -> _FixesByGroup:
+    """Let each fix claim only the groups that it was tested for, although its trials may block other workloads."""
+
+    def limited(fix: Fix) -> Fix:
+        served = [index for index, own in fixes_by_group.items() if any(each.changes == fix.changes for each in own)]
+        fix = replace(fix, helps=fix.helps & {risk.workload for index in served for risk in open_groups[index]})
+        return limited_by(fix, STILL_FAILS) if report.failing or len(served) < len(open_groups) else fix
+
+    return {index: list(map(limited, fixes)) for index, fixes in fixes_by_group.items()}
 
 
 def _may_all_merge(report: Check, fixes_by_group: _FixesByGroup) -> bool:
