@@ -164,7 +164,7 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
         location=finding.location if finding else _location(first),
         asks_for_edit=finding is not None and finding.asks_for_edit,
         workload=short_name(first.workload),
-        scope=list(_other_workloads(group)),
+        scope=list(other_workloads(group)),
     )
     return StatedCause(
         statement,
@@ -196,7 +196,7 @@ def root_reason(entry: Blocked) -> str:
     return f"it waits for {root_state} because {cause.reason_or_text}"
 
 
-def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
+def other_workloads(group: Sequence[Blocked], *, with_total: bool = True) -> Iterator[str]:
     """Say which other workloads have the cause of the first, or wait for one that has it."""
     first, *others = group
     others = [entry for entry in others if entry.workload != first.workload]
@@ -209,7 +209,7 @@ def _other_workloads(group: Sequence[Blocked]) -> Iterator[str]:
         return
     sentence = f"The same cause affects {join_names(names, _MAX_NAMES)}"
     # The pods of different failures do not add up.
-    if names[1:] and all(entry.pods and not entry.during for entry in group):
+    if with_total and names[1:] and all(entry.pods and not entry.during for entry in group):
         sentence += f" ({plural(sum(entry.pods or 0 for entry in group), 'pod')} in total)"
     yield f"{sentence}."
 

@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import Trait, has_trait
-from kschedctl.objects.phrases import as_clause, lower_first
+from kschedctl.objects.phrases import as_clause, lower_first, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
-from kschedctl.reports.diagnostic.causes import StatedCause, stated_causes
+from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, stated_causes
 from kschedctl.reports.diagnostic.next_step import step_of_fix
-from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject
+from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
@@ -23,7 +23,7 @@ from kschedctl.reports.model import Blocked, Caveat
 def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Diagnostic]:
     """Return the headline of a no, and what follows it."""
     first, *others = stated_causes(subject, answer) or [StatedCause(Statement(subject.result))]
-    statement = first.statement
+    statement = _with_total(first, subject, answer)
     headline = f"{subject.failure}: {statement.text}" if first.needs_lead and subject.failure else statement.text
     recurs_on_new_nodes = any(entry.cause.code == "NodeAgent" for entry in first.entries)
     awaits_nodes = bool(subject.uncounted_nodes) and first.is_about_scheduling and not recurs_on_new_nodes
@@ -46,6 +46,25 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
         awaits_nodes=awaits_nodes,
         leading_index=answer.blocked.index(first.entries[0]) if first.entries else None,
     )
+
+
+def _with_total(cause: StatedCause, subject: ScreenSubject, answer: Answer) -> Statement:
+    """Count the pending pods of all workloads first, if a statement predicts only those of one."""
+    statement = cause.statement
+    pending = {
+        entry.workload: entry.pods for entry in answer.blocked if entry.stage == "schedule" and not entry.during
+    }
+    if not (cause.is_about_scheduling and len(pending) > 1 and all(pending.values())):
+        return statement
+    first = cause.entries[0]
+    if first.during or first.cause.names_workload or subject.state(first) != predicted_state(first):
+        return statement
+    total = plural(sum(filter(None, pending.values())), "pod")
+    if any(workload.kind != "Pod" for workload in pending):
+        total += f" of {len(pending)} workloads"
+    text = f"{total} would stay pending; for {short_name(first.workload)}, {first.cause.reason_or_text}"
+    has_one_cause = cause.workloads.issuperset(pending)
+    return replace(statement, text=text, scope=list(other_workloads(cause.entries, with_total=not has_one_cause)))
 
 
 def overview_diagnostic(subject: ScreenSubject, overview: OverviewForm, answer: Answer) -> Diagnostic:
