@@ -98,6 +98,10 @@ class WorkloadFacts(ReportObject, frozen=True, kw_only=True):
     differences: Annotated[list[RevisionDifference], doc("How the old revision differs.")] = []
     evictions: Annotated[list[EvictionObstacles], doc("Its pods that stay on the drained nodes.")] = []
     recorded: Annotated[list[QuotedRecord], doc("What the cluster says, the most telling first.")] = []
+    stuck_seconds: Annotated[
+        int | None, doc("How long all of its unready pods had been so when the cluster was read, if that is known.")
+    ] = None
+    never_started: Annotated[bool, doc("Whether it has pods in the input, and all of them are Pending.")] = False
 
     def brief(self) -> WorkloadFacts:
         """Return a copy that does not name every node."""

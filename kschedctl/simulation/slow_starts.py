@@ -16,9 +16,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.simulation.records import SLOW_GRACE, Record, Records, pvc_names
 from kschedctl.simulation.start_wording import start_wording
-from kschedctl.simulation.young_symptoms import unready_since, young_symptom
+from kschedctl.simulation.young_symptoms import young_symptom
 from kschedctl.workloads import replica_count
-from kschedctl.workloads.readiness import is_ready, revision_of
+from kschedctl.workloads.readiness import is_ready, revision_of, unready_since
 from kschedctl.workloads.stateful_set import creates_in_order
 from kschedctl.workloads.workload import key_of
 

@@ -17,7 +17,7 @@ from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.products.start_failures import is_throttled_pull
 from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records
 from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.readiness import is_ready, unready_since
 
 
 class YoungSymptom(NamedTuple):
@@ -44,11 +44,6 @@ def young_symptom(records: Records, pod: Pod) -> YoungSymptom | None:
         return None  # its own deadline has passed
     age = records.age(unready_since(pod) or _budget_blocked_since(records, pod), *_start_times(pod))
     return YoungSymptom(state, age) if age is not None and age <= RETRY_GRACE else None
-
-
-def unready_since(pod: Pod) -> str | None:
-    """Return when a pod's Ready condition became false, if the input has that."""
-    return next((entry.last_transition_time for entry in pod.status.conditions if entry.type == "Ready"), None)
 
 
 def _passing_state(records: Records, pod: Pod) -> str:

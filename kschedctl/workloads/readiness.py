@@ -24,6 +24,11 @@ def is_ready(pod: Pod) -> bool:
     ]
 
 
+def unready_since(pod: Pod) -> str | None:
+    """Return when a pod's Ready condition became false, if the input has that."""
+    return next((entry.last_transition_time for entry in pod.status.conditions if entry.type == "Ready"), None)
+
+
 def revision_of(pod: Pod) -> Revision | None:
     """Return the revision of a Deployment, StatefulSet or DaemonSet that a pod runs."""
     metadata = pod.metadata

@@ -53,7 +53,7 @@ def test_rows_and_totals_agree_with_the_risks(name, tmp_path):
     rows = risk_rows(report)
     members = {}
     for row, shown in zip(rows, overview.risk_table(report, rows).rows, strict=True):
-        event, effect, names, _ = map(str, shown.cells)
+        event, effect, names, _ = map(str, shown.cells[-4:])
         claim = (event.replace(" ", "-"), *MEANINGS[effect])
         workloads = {risk.workload for risk in row.risks}
         members.setdefault(effect, set()).update(workloads)
@@ -98,13 +98,6 @@ def test_search_for_fixes_ends_with_what_is_shown(options, count, monkeypatch):
     assert len(searches) == count
 
 
-def test_stuck_workloads_share_the_last_row(tmp_path):
-    rows = risk_rows(checked(tmp_path, *CLUSTERS["abandoned"]))
-
-    assert [(row.event, len(row.risks)) for row in rows] == [("drain", 1), ("now", 2)]
-
-
-@pytest.mark.slow
 def test_outage_after_a_zone_loss_is_diagnosed_at_any_limit(tmp_path, monkeypatch):
     lone = running(m.stateful_set("cache", 1, m.pod_spec(100), zonal=True), "a1")
     cluster = [*nodes(), *lone, *running(m.stateful_set("db", 2, m.pod_spec(100), zonal=True), "b1", "b2")]

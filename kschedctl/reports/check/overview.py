@@ -15,7 +15,7 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import CloserLook
 from kschedctl.reports.layout.document import KeyFigure
 from kschedctl.reports.layout.output_media import UNLIMITED
-from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TonedCell
+from kschedctl.reports.layout.table import Cell, CellKind, Column, Row, Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.whatif.risks.effects import DisruptionKind
@@ -63,10 +63,17 @@ def _lacks_spare_node(risk: WorkloadRisk) -> bool:
 
 
 def risk_table(report: Check, rows: Sequence[RiskRow], min_names: int = 1) -> Table:
-    """Lay out the rows."""
+    """Lay out the rows. If only some fail the check, a mark says which."""
     columns = [Column("event", CellKind.NAME), Column("effect", CellKind.NAME), Column("workloads"), Column("cause")]
-    shown = [Row([row.event, effect_cell(report, row.first), _names(row, min_names), row.cause]) for row in rows]
-    return Table(columns, shown, "row", UNLIMITED)
+    has_marks = len({_tone(report, row.first) for row in rows}) > 1
+
+    def cells(row: RiskRow) -> list[Cell]:
+        effect = effect_cell(report, row.first)
+        start: list[Cell] = [effect.tone, row.event, effect.text] if has_marks else [row.event, effect]
+        return [*start, _names(row, min_names), row.cause]
+
+    mark_columns = [Column("", CellKind.NAME)] if has_marks else []
+    return Table([*mark_columns, *columns], [Row(cells(row)) for row in rows], "row", UNLIMITED)
 
 
 def _names(row: RiskRow, min_names: int) -> str:

@@ -6,7 +6,7 @@ Nothing here depends on fixes or on the groups that they merge, so every format 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import get_args
 
 from msgspec import Struct
@@ -15,6 +15,7 @@ from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, WorkloadRisk
 from kschedctl.reports.grouping import grouped, rows_by_cells
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.recency import Staleness
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 
@@ -45,7 +46,7 @@ def timing_doubt(report: Check, first: WorkloadRisk) -> Caveat | None:
 
 
 def risk_rows(report: Check) -> list[RiskRow]:
-    """Return the open risks, the most urgent first. What is stuck now takes one row, unless that is all."""
+    """Return the open risks, the most urgent first."""
     return _ranked(report, _rows(report, _listed_risks(report)))
 
 
@@ -55,14 +56,22 @@ def by_design_rows(report: Check) -> list[RiskRow]:
 
 
 def _rows(report: Check, risks: Sequence[WorkloadRisk]) -> list[RiskRow]:
-    stuck_causes = {_cause(report, risk) for risk in risks if risk.event is DisruptionKind.NOW}
-    joins_stuck = len(stuck_causes) > 1 and any(risk.event is not DisruptionKind.NOW for risk in risks)
+    """Give each cause a row. Only abandoned workloads share one, if that leaves room for other risks."""
+    staleness = _staleness(report)
+    abandoned = {id(risk): _cause(report, risk) for risk in risks if staleness(risk).is_abandoned}
+    is_joined = len(set(abandoned.values())) > 1 and len(abandoned) < len(risks)
 
     def cells(risk: WorkloadRisk) -> tuple[str, str, str]:
-        cause = "see kschedctl explain" if joins_stuck and risk.event is DisruptionKind.NOW else _cause(report, risk)
+        cause = "never started; see kschedctl explain" if is_joined and id(risk) in abandoned else _cause(report, risk)
         return sentences.DISRUPTION_LABELS[risk.event], sentences.effect_label(risk), cause
 
-    return [RiskRow(*shown, sentences.worst_by_workload(own)) for shown, own in rows_by_cells(risks, cells).items()]
+    rows = rows_by_cells(sorted(risks, key=staleness), cells)
+    return [RiskRow(*shown, sentences.worst_by_workload(own)) for shown, own in rows.items()]
+
+
+def _staleness(report: Check) -> Callable[[WorkloadRisk], Staleness]:
+    stuck = {entry.workload: entry for entry in report.blocked_workloads if entry.during == DisruptionKind.NOW}
+    return lambda risk: Staleness.of(stuck.get(risk.workload) if risk.event is DisruptionKind.NOW else None)
 
 
 def _cause(report: Check, risk: WorkloadRisk) -> str:
@@ -108,27 +117,29 @@ def _ranks(risk: WorkloadRisk) -> tuple[int, int, int]:
 
 
 def _ranked(report: Check, rows: Sequence[RiskRow]) -> list[RiskRow]:
-    """Lead with what decides the verdict. A row that joins several causes has no one step, so it comes last."""
-    deciding = report.failing or [risk for risk in report.risks if risk.may_fail(report.fail_on)]
-    # Many clusters have no room for a zone, and chance picks the victims. That leads only if nothing else decides.
-    firm = [risk for risk in deciding if risk.likelihood == "certain" or not _is_zone_shortage(risk)]
-    leading = set(map(id, firm or deciding))
-    stuck = {risk.workload for risk in report.failing if risk.event is DisruptionKind.NOW}
-    has_others = any(risk.workload not in stuck for row in rows for risk in row.risks)
+    """Lead with what decides the verdict: what is broken now, what could break, and then old pods without an owner."""
+    deciding = set(map(id, report.failing or [risk for risk in report.risks if risk.may_fail(report.fail_on)]))
+    staleness = _staleness(report)
     sizes = Counter((row.event, row.cause) for row in rows for _ in row.risks)
+
+    def section(row: RiskRow) -> tuple[bool, ...]:
+        risk = row.first
+        # Many clusters have no room for a zone, and chance picks the victims, so other rows that decide come first.
+        is_chance = _is_zone_shortage(risk) and risk.likelihood != "certain" and id(risk) in deciding
+        return id(risk) not in deciding, staleness(risk).is_stray, risk.event is not DisruptionKind.NOW, is_chance
 
     def urgency(row: RiskRow) -> tuple[int, ...]:
         risk = row.first
         return (
-            has_others and len({_cause(report, member) for member in row.risks}) > 1,
-            id(risk) not in leading,
+            *section(row),
+            *staleness(risk),
             _is_zone_shortage(risk),
             risk.likelihood == "possible" and not _is_zone_shortage(risk),
             *_ranks(risk),
             -sizes[row.event, row.cause],
         )
 
-    by_event = grouped(sorted(rows, key=urgency), lambda row: (id(row.first) in leading, row.event))
+    by_event = grouped(sorted(rows, key=urgency), lambda row: (section(row), row.event))
     return [row for same in by_event for row in same]
 
 

@@ -45,6 +45,7 @@ from kschedctl.reports.layout.node_names import NamedNode
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import WorkloadProgress
+from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import schedulable_count_text, together_block
 from kschedctl.scheduler.plugins.registry import IN_TREE
@@ -287,7 +288,14 @@ def _worst_first(reports: Sequence[Explanation]) -> list[Explanation]:
         pod_count = pods_by_cause[cause_key(entry)] if entry else 0
         is_healthy = report.running is not None and leads_with_present(report)
         is_secondary = bool(entry and entry.root) or _is_minor_loss(report)
-        return report.verdict != "no" or is_healthy, is_starting, _fits(report), -pod_count, is_secondary
+        return (
+            report.verdict != "no" or is_healthy,
+            is_starting,
+            _fits(report),
+            *Staleness.of(entry),
+            -pod_count,
+            is_secondary,
+        )
 
     return sorted(reports, key=rank)
 

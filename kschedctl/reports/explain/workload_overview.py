@@ -20,6 +20,7 @@ from kschedctl.reports.layout.diagnostic import CloserLook
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder, TonedCell
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked, ClusterSummary
+from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -76,7 +77,8 @@ def has_unrelated_causes(subject: ScreenSubject, answer: Answer) -> bool:
 
 
 def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
-    """Group workloads, the row of most pods first. A short table keeps the figures that a whole row shares."""
+    """Group workloads, the most recent first, and then by pods. A short table keeps the figures that a row shares."""
+    members = sorted(members, key=lambda member: Staleness.of(member.entry))
 
     def shared_cells(member: ListedWorkload) -> tuple[TonedCell | None, str]:
         entry = member.entry
@@ -91,7 +93,9 @@ def workload_rows(members: Sequence[ListedWorkload]) -> list[WorkloadRow]:
 
     rows = [WorkloadRow(*cells, same) for cells, same in rows_by_cells(members, shown_cells).items()]
     # A workload that waits for another follows that one.
-    return sorted(rows, key=lambda row: (row.members[0].entry.root is not None, -row.pods))
+    return sorted(
+        rows, key=lambda row: (Staleness.of(row.members[0].entry), row.members[0].entry.root is not None, -row.pods)
+    )
 
 
 def _own_reason(entry: Blocked) -> str:

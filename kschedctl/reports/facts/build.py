@@ -39,6 +39,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.own_pools import compare_template
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.readiness import is_ready, unready_since
 
 _STATE_BEFORE: Final[dict[str, LaunchState]] = {
     "Launched": "not launched",
@@ -90,6 +91,8 @@ def _facts(
         differences=present[0].differences,
         evictions=list(_evictions(kept.get(entry.workload, ()))) if is_drain else [],
         recorded=list(dict.fromkeys(row for facts in reversed(present) for row in facts.recorded)),
+        stuck_seconds=present[0].stuck_seconds,
+        never_started=present[0].never_started,
     )
 
 
@@ -106,12 +109,28 @@ def _present_facts(key: WorkloadKey, records: Records) -> WorkloadFacts:
     """Return what the input alone says. It is cached, because each stuck pod of a workload may have its own report."""
     cache: dict[WorkloadKey, WorkloadFacts] = records.store.shared_cache.setdefault(WorkloadFacts, {})
     if key not in cache:
+        bare_pod = records.store.pod((key.namespace, key.name)) if key.kind == "Pod" else None
+        pods = [bare_pod] if bare_pod else records.store.descendant_pods(key)
         cache[key] = WorkloadFacts(
             pods=pods_by_state(key, records.store),
             differences=list(revision_differences(key, records.store)),
             recorded=list(quoted_records(key, records)),
+            stuck_seconds=_stuck_seconds(pods, records),
+            never_started=bool(pods) and all(map(_is_pending, pods)),
         )
     return cache[key]
+
+
+def _is_pending(pod: Pod) -> bool:
+    return not pod.spec.node_name or pod.status.phase == "Pending"
+
+
+def _stuck_seconds(pods: Iterable[Pod], records: Records) -> int | None:
+    """Return the age of the latest symptom. An older snapshot does not say when a running pod became unready."""
+    unready = (pod for pod in pods if _is_pending(pod) or not is_ready(pod))
+    times = [pod.metadata.creation_timestamp if _is_pending(pod) else unready_since(pod) for pod in unready]
+    age = records.age(*times) if all(times) else None
+    return None if age is None else max(round(age), 0)
 
 
 def _nodes(entry: BlockedWorkload, cluster: BlockedCluster) -> Iterator[RejectingNodes]:

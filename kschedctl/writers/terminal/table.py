@@ -23,6 +23,7 @@ from kschedctl.writers.terminal.long_names import first_node_width, fit_names, n
 from kschedctl.writers.terminal.wrapping import split_at_separators
 
 _TONE_STYLES: Final = {Tone.YES: "green", Tone.NO: "red", Tone.MIXED: "yellow", Tone.PLAIN: ""}
+_MARKS: Final = {Tone.YES: "✓", Tone.NO: "✗", Tone.MIXED: "!", Tone.PLAIN: ""}
 _NONE: Final = "<none>"
 _BAR_WIDTH: Final = 10
 _MIN_WIDTH: Final = 12
@@ -134,11 +135,15 @@ class _ColumnData(Struct, frozen=True):
         return min(self.natural_width, max(width_floor, _MIN_WIDTH))
 
 
+def _with_mark(cell: Cell) -> Cell:
+    return TonedCell(_MARKS[cell], cell) if isinstance(cell, Tone) else cell
+
+
 def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnData]:
     """Transpose rows into columns."""
     filled_columns: list[_ColumnData] = []
     for index, column in enumerate(columns):
-        cells = [row.cells[index] for row in rows]
+        cells = [_with_mark(row.cells[index]) for row in rows]
         texts = [safe_text(str(cell)) for cell in cells]
         if column.kind is CellKind.NAMES:
             texts = [text or _NONE for text in texts]

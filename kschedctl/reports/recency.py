@@ -1,0 +1,33 @@
+"""Rank what is broken now by how recently it broke, so that an abandoned pod hides no outage on any screen."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from kschedctl.reports.model import Blocked
+
+_DAY: Final = 24 * 3600
+_WEEK: Final = 7 * _DAY
+
+
+class Staleness(NamedTuple):
+    """Sorts the most recent first. An unknown age counts as recent, as for what the user has just applied.
+
+    Attributes:
+        is_stray: Whether it is a pod without an owner that has been stuck for over a day.
+        is_abandoned: Whether it has waited for over a week without ever starting.
+        is_old: Whether it has been stuck for over a day.
+    """
+
+    is_stray: bool = False
+    is_abandoned: bool = False
+    is_old: bool = False
+
+    @classmethod
+    def of(cls, entry: Blocked | None) -> Staleness:
+        """Read the facts of a blocked workload. What a simulated event blocks is never stale."""
+        if entry is None or entry.facts is None or entry.during not in (None, "now"):
+            return cls()
+        seconds = entry.facts.stuck_seconds or 0
+        is_old = seconds > _DAY
+        return cls(is_old and entry.workload.kind == "Pod", seconds > _WEEK and entry.facts.never_started, is_old)
