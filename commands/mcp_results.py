@@ -89,6 +89,7 @@ def _fact_tables(entry: Blocked) -> Iterator[dict[str, Any]]:
     tables = shortened(to_builtins(entry.facts) or {})
     workload = to_builtins(entry.workload)
     rejected = tables.pop("nodesFor", workload)
+    tables = {name: rows for name, rows in tables.items() if name not in ("stuckSeconds", "neverStarted")}
     return ({"workload": rejected if name == "nodes" else workload, name: rows} for name, rows in tables.items())
 
 
