@@ -25,7 +25,7 @@ _MAX_KINDS: Final = 250
 def surely_rescheduled(
     result: SimulationResult, victims: Mapping[WorkloadKey, PodCounts], rivals: PodCounts
 ) -> set[WorkloadKey]:
-    """Return the workloads whose `victims` find a node even after all other victims and the `rivals`.
+    """Return the workloads whose `victims` are scheduled even after all other victims and the `rivals`.
 
     The rivals of this order already use capacity, and count once more because another order places them elsewhere.
     """
