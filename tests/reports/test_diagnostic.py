@@ -54,10 +54,11 @@ def test_equal_causes_are_stated_once():
     assert other.text.endswith("reason-disk")
 
 
-@pytest.mark.parametrize(("during", "totals"), [(None, ["9"]), ("node-loss", [])])
-def test_pods_of_different_failures_do_not_add_up(during, totals):
+@pytest.mark.parametrize(("during", "counts"), [(None, ["9"]), ("node-loss", ["2"])])
+def test_pods_of_different_failures_do_not_add_up(during, counts):
     document = diagnosed(blocked=[blocked(f"app-{pods}", pods=pods, during=during) for pods in (2, 3, 4)])
-    assert re.findall(r"(\d+) pods", document.diagnostic.warnings[0]) == totals
+    assert re.findall(r"(\d+) pods", document.verdict.text) == counts
+    assert not re.findall(r"(\d+) pods", document.diagnostic.warnings[0])
 
 
 @pytest.mark.parametrize(
