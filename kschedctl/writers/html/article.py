@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.layout.charts import Chart, PoolChart
-from kschedctl.reports.layout.diagnostic import Diagnostic, with_best_alternatives
+from kschedctl.reports.layout.diagnostic import Diagnostic, ShownEdit, with_best_alternatives
 from kschedctl.reports.layout.document import (
     FactList,
     HeatMap,
@@ -142,12 +142,19 @@ def _passage(paragraphs: Sequence[Paragraph]) -> Markup:
     for paragraph in paragraphs:
         lead = [element("b", paragraph.lead), " "] if paragraph.lead else []
         children.append(element("p", *lead, paragraph.text))
-        for edit in paragraph.edits:
-            lines = (element("span", line, class_=_EDIT_CLASSES[line[0]]) for line in edit_lines(edit))
-            children.append(preformatted([edit.location, *lines]))
+        if paragraph.edits:
+            children.append(_diff(paragraph.edits))
         if paragraph.commands:
             children.append(preformatted(paragraph.commands))
     return element("div", *children, class_="passage")
+
+
+def _diff(edits: Sequence[ShownEdit]) -> Markup:
+    lines: list[str] = []
+    for edit in edits:
+        lines.append(edit.location)
+        lines += (element("span", line, class_=_EDIT_CLASSES[line[0]]) for line in edit_lines(edit))
+    return preformatted(lines)
 
 
 def _header(document: ReportDocument) -> Iterator[Markup]:
