@@ -174,7 +174,7 @@ def test_arrow_keys_navigate_the_node_grid(browser, page):
     browser.press("ArrowRight")
     assert browser.run(reported).startswith("worker-7: score 129; ")
     browser.press("ArrowRight")
-    assert browser.run(reported).startswith("cp-1: Untolerated taint ")
+    assert browser.run(reported).startswith("worker-1: Topology spread ")
     browser.press("ArrowUp")
     assert browser.run(reported).startswith("worker-7: ")
     browser.press("ArrowDown")
