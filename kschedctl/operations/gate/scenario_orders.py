@@ -16,13 +16,13 @@ from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.comparison import Comparison
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads.manifest_set import ManifestSet
 
 _USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
-_PLACEMENT_RULES = (ExpectationRule.ON_NODES, ExpectationRule.SPREAD, *_USAGE_RULES)
 
 
 def without_trials(expectations: Expectations) -> Expectations:
@@ -74,7 +74,8 @@ def repeat_scenario(
         return next((message for key, message in result_violations.items() if key not in tolerated), "")
 
     if passes or first_violations:
-        reads_placement = any(outcome.rule in _PLACEMENT_RULES for outcome in outcomes)
+        placement_rules = {rule for rule, definition in expectation_types().items() if definition.reads_placement}
+        reads_placement = any(outcome.rule in placement_rules for outcome in outcomes)
         question = Question(problem=problem, reads_placement=reads_placement)
         yield repeat_question(question, session, options, first.spec, first)
     for outcome in outcomes:

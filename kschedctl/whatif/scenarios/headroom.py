@@ -156,4 +156,5 @@ HEADROOM: Final = ExpectationType[_Headroom](
     check=_check,
     attributes=("headroom", "pool_headroom"),
     order=60,
+    reads_placement=True,
 )

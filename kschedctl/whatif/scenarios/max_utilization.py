@@ -149,4 +149,5 @@ MAX_UTILIZATION: Final = ExpectationType[Mapping[str, float]](
     check=_check,
     attributes=("max_utilization",),
     order=61,
+    reads_placement=True,
 )

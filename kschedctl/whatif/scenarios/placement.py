@@ -108,6 +108,7 @@ ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
     next_step="Restrict the workload to the expected nodes with a nodeSelector or node affinity",
     attributes=("on_nodes",),
     order=40,
+    reads_placement=True,
 )
 
 
@@ -142,4 +143,5 @@ SPREAD: Final = ExpectationType[tuple[SpreadExpectation, ...]](
     next_step="Check the workload's topologySpreadConstraints, and that each domain has free capacity",
     attributes=("spread",),
     order=50,
+    reads_placement=True,
 )

@@ -44,6 +44,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
         order: Its position in reports. Ties are sorted by rule.
         covers_all_pods: Whether a failure shows the fixes for all pending pods, not only for its own workloads.
         stable_messages: Whether a message identifies its finding across runs. Otherwise, the workload does.
+        reads_placement: Whether the result depends on which nodes the pods get, so that score ties can change it.
     """
 
     rule: RuleName
@@ -58,6 +59,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
     order: int = MAX_INT32
     covers_all_pods: bool = False
     stable_messages: bool = False
+    reads_placement: bool = False
 
     def add_to(self, expectations: Expectations, raw_expectation: Any, context: ChangeContext) -> Expectations:
         """Return the expectations with the parsed value of this key."""
