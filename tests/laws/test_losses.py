@@ -85,3 +85,30 @@ def test_commands_agree_on_the_loss_of_a_node(seed, request):
     assert check_verdict(cluster, asked_seed) == verdict
     assert capacity_verdict(cluster, asked_seed) == verdict
     assert needs_nodes(cluster, asked_seed) == (verdict != "yes")
+
+
+REFERENCES = {
+    "ConfigMap": {"containers": [m.pod_spec(500)["containers"][0] | {"envFrom": [{"configMapRef": {"name": "web"}}]}]},
+    "ServiceAccount": {"serviceAccountName": "web"},
+}
+IN_EVERY_NAMESPACE = [
+    m.manifest("v1", "ConfigMap", "kube-root-ca.crt", "shop"),
+    m.manifest("v1", "ServiceAccount", "default", "shop"),
+]
+
+
+@pytest.mark.parametrize("hosts", [["n0"], ["n0", "n1"]], ids=["one replica", "two replicas"])
+@pytest.mark.parametrize(("name", "verdict"), [("web", "yes"), ("other", "no")])
+@pytest.mark.parametrize("kind", REFERENCES)
+def test_commands_agree_on_a_replacement_that_needs_another_object(kind, name, verdict, hosts):
+    nodes = [m.node(f"n{index}") for index in range(3)]
+    workloads = [*app("web", *hosts, pod=REFERENCES[kind]), *app("api", "n1", "n2")]
+    cluster = [*KINDS, *IN_EVERY_NAMESPACE, m.manifest("v1", kind, name, "shop"), *nodes, *workloads]
+
+    (pool,) = ask("capacity", cluster, 0)["pools"]
+
+    assert ask("gate --survive nodes=1 --strict-caveats", cluster, 0)["verdict"] == verdict
+    assert check_verdict(cluster, 0) == verdict
+    assert pool["nodeLoss"]["survives"] == (verdict == "yes")
+    assert pool["nodeLoss"]["failingNodes"] == (hosts if verdict == "no" else [])
+    assert (pool["growthAfterNodeLoss"]["percent"] is None) == (verdict == "no")

@@ -92,7 +92,7 @@ def pool_report(
         runs_out_first=[name for name, share in shares.items() if 0 < share == max(shares.values())],
         largest_pod=largest and LargestPod(node=largest[0], requests=largest[1]),
         growth=growth_report(growth.today) if growth else None,
-        growth_after_node_loss=growth_report(growth.after_node_loss) if growth else failed_loss_growth(node_loss),
+        growth_after_node_loss=_growth_after_node_loss(growth, node_loss),
         growth_until_full=full.percent if full else None,
         room=room,
         node_loss=node_loss,
@@ -108,6 +108,16 @@ def pool_report(
         node_names=sorted(pool.nodes),
         request_growth=_request_growth(cluster, pool, room, node_loss),
     )
+
+
+def _growth_after_node_loss(
+    growth: PoolGrowth[BlockedWorkload] | None, node_loss: PoolNodeLoss | None
+) -> Growth | None:
+    """The search only schedules pods, so its figure does not hold if a loss already fails for another reason."""
+    failed = failed_loss_growth(node_loss)
+    if growth is None or (failed and growth.after_node_loss.percent >= 0):
+        return failed
+    return growth_report(growth.after_node_loss)
 
 
 def failed_loss_growth(*losses: PoolNodeLoss | None) -> Growth | None:

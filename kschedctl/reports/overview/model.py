@@ -74,7 +74,7 @@ class RequestGrowth(ReportObject, frozen=True, kw_only=True):
 class PoolNodeLoss(ReportObject, frozen=True, kw_only=True):
     """What the loss of one of a pool's nodes does without any growth."""
 
-    survives: Annotated[bool | None, doc("Whether all replacement pods get a node. Null if some were not evaluated.")]
+    survives: Annotated[bool | None, doc("Whether all replacement pods can run. Null if some were not evaluated.")]
     nodes_tried: Annotated[int, doc("How many nodes were lost in turn. A large pool stops after a failure.")]
     failing_nodes: Annotated[list[str], doc("The nodes whose loss leaves pods without a node, the worst first.")] = []
     first: Annotated[Blocked | None, doc("The first of `workloads`, with its cause.")] = None

@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.findings.checks.cuts import cut_findings
+from kschedctl.findings.subjects import Disruptions
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
+from kschedctl.products.placeholder_pods import is_placeholder
+from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import PoolNodeLoss
 from kschedctl.reports.summaries import caveat_of
+from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.growth.pools import MeasuredPool
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.risks.loss_simulator import outcome_of
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.workload import WorkloadKey
 
 _NODES_IF_FAILING: Final = 30
@@ -134,7 +141,31 @@ class PoolLosses:
         trial = self._diagnoses[key]
         failure = tolerance.counted(trial.failure)
         blocked = [entry for entry in trial.blocked if entry.workload in failure.workloads]
+        not_starting = self._not_starting_by_node.get(trial.node, {})
+        blocked += (entry for workload, entry in not_starting.items() if workload not in trial.failure.workloads)
         return replace(trial, failure=failure, blocked=sorted(blocked, key=lambda entry: not entry.lacks_room))
+
+    @cached_property
+    def _not_starting_by_node(self) -> dict[str, dict[WorkloadKey, BlockedWorkload]]:
+        """The workloads of each node whose replacement pods would not start, which a trial does not notice."""
+        simulator = self._judge.settled
+        store = simulator.api_state
+        settled = SimulationResult(simulator, SimulationSpec(), self._cluster.session)
+        losses = Disruptions(self._cluster.input, settled, FailureTolerance(nodes=1, mode=self._judge.mode))
+        reasons = {
+            WorkloadKey.parse(name): blocked_by_caveat(caveat).reason
+            for replacements in losses.parts()
+            for caveat in self._cluster.caveats(replacements)
+            if caveat.blocks and caveat.stage == Stage.START
+            for name in caveat.workloads
+        }
+        by_node: dict[str, dict[WorkloadKey, BlockedWorkload]] = {}
+        for key, reason in reasons.items():
+            for pod in store.descendant_pods(key):
+                if not (pod.is_terminating or is_placeholder(pod.spec)):
+                    workload = store.workload_of(pod)
+                    by_node.setdefault(pod.spec.node_name, {})[workload] = cause_of_reason(reason, workload).entry()
+        return by_node
 
     def _diagnose(self, loss: FatalFailure, order: int, is_preview: bool) -> _DiagnosedLoss:
         with self._judge.trial(loss, order, autoscales=is_preview) as result:
