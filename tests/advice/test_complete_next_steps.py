@@ -62,7 +62,6 @@ ON_DELETE = {"updateStrategy": {"type": "OnDelete"}}
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
-@pytest.mark.slow
 @both_commands
 @pytest.mark.parametrize(
     ("objects", "is_deleted"),

@@ -241,7 +241,6 @@ def test_advice_that_fails_does_not_lead(build, command):
     assert [fix for fix in report["fixes"] if fix["risk"] != "disruptive"] == []
 
 
-@pytest.mark.slow
 @rows(COMMANDS)
 def test_advice_that_passes_is_marked_as_tested(build, command):
     case = build(command, fits=True)

@@ -79,7 +79,6 @@ _WITH_CLAIMS = _workload(
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "asked", "expected"),
     [

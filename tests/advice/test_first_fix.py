@@ -64,7 +64,6 @@ def test_nodes_that_are_set_up_need_no_fix(ask):
     assert ask("gate -f r.json -c c.json --strict-caveats", c=cluster, r=[web])[0] == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_a_smaller_request_comes_alone_and_before_preemption(ask, command):
     cluster = [node("a"), node("b"), filler("a", 3850)]
@@ -104,7 +103,6 @@ def partly_started_jobs(mode, completions):
     return objects
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(

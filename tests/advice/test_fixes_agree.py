@@ -38,7 +38,6 @@ def halted_rollout():
     return [web, new, old, *pods, limit_range(defaultRequest={"cpu": "100m"}), m.quota({"requests.cpu": "400m"})]
 
 
-@pytest.mark.slow
 def test_explain_asks_for_the_quota_that_completes_a_rollout():
     cluster = halted_rollout()
     report = run_with_fix("explain -A -o json", cluster).report
@@ -119,7 +118,6 @@ def test_recreated_quota_still_applies():
     assert not run_with_fix("simulate --delete shop/quota/team", [quota], [quota, m.pod("app", s.SPEC)]).passed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_request_below_the_default_comes_before_a_node(command):
     cluster = [limit_range(defaultRequest={"cpu": "3"}), s.pod("other")]

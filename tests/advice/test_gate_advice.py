@@ -86,7 +86,6 @@ def test_max_surge_is_not_suggested_on_eks(ask):
     assert "Next step: EKS has no maxSurge setting" in printed(GATE)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("unit", ["nodes", "zones"])
 def test_reported_simulate_flags_reproduce_the_survival_failure(ask, unit, mode):

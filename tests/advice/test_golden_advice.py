@@ -60,7 +60,6 @@ def suggested():
     return result
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", _FILES)
 def test_applying_each_fix_makes_the_golden_pod_schedulable(suggested, name):
     broken = [

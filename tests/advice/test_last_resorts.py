@@ -54,7 +54,6 @@ def test_request_is_not_cut_to_less_than_a_third(command):
     assert list(fixes) == ["new-node"]
 
 
-@pytest.mark.slow
 @commands
 def test_two_requests_are_lowered_together(command):
     resources = {"requests": {"cpu": "5", "memory": "20Gi"}}
@@ -73,7 +72,6 @@ def test_request_that_defaults_to_a_limit_is_set(command):
     assert written_values(fixes["request"]) == [{"cpu": "2"}]
 
 
-@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("cpu", "agent_cpu", "node_cpu"), [(5000, 100, "8"), (7950, 100, "16"), (3950, 100, "8")])
 def test_larger_nodes_hold_the_pod_beside_their_daemon_set_pods(command, cpu, agent_cpu, node_cpu):
@@ -132,7 +130,6 @@ def test_zonal_anti_affinity_is_weakened_as_little_as_works(command, nodes, kind
     assert list(fixes)[-1] == kind
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 def test_rollout_must_remove_an_old_pod_that_keeps_the_old_rule(command):
     cluster = [m.node(name, name[0]) for name in ("a1", "a2", "a3", "b1")]

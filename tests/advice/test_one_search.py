@@ -77,7 +77,6 @@ def test_control_plane_is_used_by_a_workload_that_belongs_there(command, reason)
     assert changed_names(searched_fixes(Case(command, cluster, [release]))[:1]) == {"control"}
 
 
-@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(
     ("fields", "kinds"),
@@ -150,7 +149,6 @@ def test_fixes_for_one_node_come_from_the_sources_and_copy_no_typo(sources, kind
     assert [fix["kinds"] for fix in report["stories"][0]["fixes"]] == kinds
 
 
-@pytest.mark.slow
 def test_setting_that_many_workloads_share_is_changed_before_a_node_is_added():
     def spread_app(name):
         rule = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule"}

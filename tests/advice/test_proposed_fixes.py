@@ -150,7 +150,6 @@ def test_edit_that_blocks_a_drain_is_not_the_first_fix():
     assert edits(fixes[0]) == [("maxUnavailable", None)]
 
 
-@pytest.mark.slow
 @commands
 @pytest.mark.parametrize(("replicas", "kinds"), [(1, ["edit"]), (3, ["edit", "new-node"])])
 def test_missing_namespace_is_created_with_the_nodes_that_its_pods_need(command, replicas, kinds):
@@ -230,7 +229,6 @@ def test_pod_joins_the_user_of_its_volume_only_if_it_can(selector, fix_count):
     assert [edits(fix)[0][0] for fix in fixes] == ["affinity"] * fix_count
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cause", "field"),
     [

@@ -36,7 +36,6 @@ def added_nodes(remedy):
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "expectations", "count"),
     [
@@ -145,7 +144,6 @@ def test_pods_leave_a_pool_that_is_emptied(ask):
     assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["selector-relax"])]
 
 
-@pytest.mark.slow
 def test_explain_gives_one_step_for_the_workloads_with_one_cause(ask):
     pending = [running([""] * 2, name, template={"containers": [container(cpu="1500m")]}) for name in "xyz"]
     ask("explain -c c.json", c=[*FULL, *(item for items in pending for item in items)])

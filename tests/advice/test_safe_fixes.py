@@ -307,7 +307,6 @@ def test_second_replica_that_can_never_run_is_not_suggested(fixes):
     assert cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"] == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("zone", "is_offered"), [("0", False), ("westeurope-2", True)])
 def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     nodes = [m.node("a", "westeurope-1"), m.node("system", zone, tainted=True)]
@@ -457,7 +456,6 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
     assert "tested for one pod" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("manifests", "count"),
     [([m.deployment("web", 300, m.pod_spec(4000))], 300), ([pod(name, cpu="4") for name in "xyz"], 3)],

@@ -44,7 +44,6 @@ def with_changes(ask, command, entries, **files):
     return ask(f"{command} --changes changes.yaml", **files)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("cluster", "release", "file"), [([QUOTA], [], None), ([], [QUOTA], "r.json"), ([QUOTA], [QUOTA, HOOK], "r.json")]
@@ -69,7 +68,6 @@ def test_fix_for_a_pdb_of_the_release_changes_the_release(ask):
     assert {change["file"] for change in fix["changes"]} == {"r.json"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("question", ["simulate --remove-node a", "drain a"])
 def test_new_nodes_can_copy_a_node_that_the_question_removes(ask, question):
     fix = first_fix(ask, f"{question} -c c.json", c=FULL)
@@ -260,7 +258,6 @@ def test_fix_is_complete_only_if_its_own_command_passes(in_tmp_path, seed):
     assert list(saved_fixes.check(seed, Counter())) == []
 
 
-@pytest.mark.slow
 def test_gate_has_one_fix_for_all_scenarios(ask):
     files = {"s": scenario(expectations={"survives": {"nodes": 1}}), "t": scenario(expectations={"drainable": "*"})}
     files["t"]["metadata"] = {"name": "other"}

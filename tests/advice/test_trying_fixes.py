@@ -60,7 +60,6 @@ def test_defaults_end_only_the_refusal_that_they_cover(resource, code):
     assert simulate([*objects, m.quota({"requests.cpu": "9"})], [fix]) == (1, True, [code])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("strategy", [{"type": "Recreate"}, {"rollingUpdate": {"maxUnavailable": 1}}])
 @pytest.mark.parametrize(("cpu", "fits"), [(3000, True), (5000, False)])
 def test_new_strategy_keeps_the_pending_pod_of_a_stuck_rollout(strategy, cpu, fits):

@@ -101,7 +101,6 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("option", "is_named"), [("", True), ("--autoscale", False)])
 def test_remedy_names_the_option_that_the_question_lacks(ask, cluster, option, is_named):
     _, report = ask(f"{SIMULATE} {option}", cluster=cluster(spare=0), web=web(3))
@@ -156,7 +155,6 @@ def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     assert "no-autoscaler" in counting_caveats(report)
 
 
-@pytest.mark.slow
 def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(225, 0))
     assert (code, report["placed"]) == (1, 219)

@@ -95,7 +95,6 @@ def test_entry_names_the_next_workload_and_the_settings_of_the_root_first():
     assert settings_of(entry)[0] == ("root", CPU)
 
 
-@pytest.mark.slow
 def test_members_of_a_cycle_share_one_root():
     entries = cli.ask_json("explain", [*c.NODES, *c.CHAINS["cycle"][1]]).report["blocked"]
 
@@ -116,7 +115,6 @@ def test_terminal_states_the_root_once(name, command, monkeypatch):
     assert max(map(len, text.splitlines())) <= 80
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "simulate", "gate", "plan", "preempt", "capacity"])
 def test_terminal_names_a_root_that_the_question_is_not_about(command):
     question = (command, s.deployment("root", 0), [m.deployment("web", 1, c.beside("root"))])
@@ -126,7 +124,6 @@ def test_terminal_names_a_root_that_the_question_is_not_about(command):
     assert cli.ask(command, [*c.NODES, *objects], *release).text.count(fact) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", BY_NAME, "simulate"])
 def test_terminal_states_the_outage_of_an_autoscaler_once(command):
     objects = c.CHAINS["autoscaler"][1]

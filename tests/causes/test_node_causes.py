@@ -95,7 +95,6 @@ def test_too_few_values_of_a_topology_key(command):
     assert "span only 1" in cause["text"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_progress", [False, True])
 def test_drivers_that_hold_the_capacity_of_their_executors(command, has_progress):
     running = m.pod_spec(1300, nodeName="a1", restartPolicy="Never")

@@ -111,7 +111,6 @@ def test_two_changes_that_only_fail_together_are_both_named():
     assert sorted(changed(report)) == [("cache", CPU, "500m"), ("web", CPU, "2100m")]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "expected"),
     [([], ("cache", "", "")), (app("cache", 800, "b1", suffix="old"), ("cache", "/spec/replicas", "1"))],

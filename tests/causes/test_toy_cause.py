@@ -41,7 +41,6 @@ def test_cause_and_verified_fix_are_in_every_report(command):
     assert (fix["proof"], [operation["path"] for operation in fix["changes"][0]["patch"]]) == ("passes", [PATH])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate"])
 def test_every_format_shows_its_facts_and_fix(command, output):

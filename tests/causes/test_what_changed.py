@@ -47,7 +47,6 @@ SLIPS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain", "preempt"])
 @pytest.mark.parametrize(("old", "new", "node", "path"), SLIPS.values(), ids=SLIPS)
 def test_slip_is_named_and_reverted_before_and_after_the_release(report_for, command, old, new, node, path):
@@ -230,7 +229,6 @@ def test_two_slips_in_one_release_are_reverted_together(report_for):
     assert sorted(first_paths(report)) == [f"{SPEC}/containers/0/resources/requests/cpu", f"{SPEC}/nodeSelector/pool"]
 
 
-@pytest.mark.slow
 def test_change_is_found_among_many_other_objects(report_for):
     def classes(pool):
         fields = {"handler": "runc", "scheduling": {"nodeSelector": {"pool": pool}}}

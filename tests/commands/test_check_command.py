@@ -183,7 +183,6 @@ def _query(address, query):
     return response.json()["data"]["result"] if response.ok else []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("timeout", "idle_count"), [(0.01, 1), (None, 3)], ids=["too long", "too many"])
 def test_idle_client_is_disconnected(monkeypatch, capfd, timeout, idle_count):
     monkeypatch.setattr(MetricsHandler, "timeout", timeout)

@@ -52,7 +52,6 @@ def test_link_out_of_the_checkout_is_an_error(run, tmp_path, link, target, argum
     assert (result.code, "outside of the" in text, "hidden" in text) == (2, True, False)
 
 
-@pytest.mark.slow
 @LINKS
 def test_link_within_the_checkout_works(run, tmp_path, link, target, arguments):
     (tmp_path / link).symlink_to(tmp_path / Path(link).parts[0] / "hidden" / target)

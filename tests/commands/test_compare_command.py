@@ -30,7 +30,6 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-@pytest.mark.slow
 def test_moved_pod_score_lead_equals_sum_of_plugin_differences(run):
     """On each side, the selected node scores at least as high as the other node, or the other node is rejected."""
     report = json.loads(run("compare", *SHOP, "--cordon", "w3", "-o", "json").out)

@@ -58,7 +58,6 @@ def test_unknown_shell_exits_2(run):
     assert "csh" in result.err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "offered"),
     [
@@ -96,7 +95,6 @@ def test_output_formats_of_other_commands_are_not_offered(words):
     assert "sarif" not in complete("zsh", words)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", ["kschedctl explain ", "kschedctl explain -c ", "kschedctl gate ", "kschedctl drain --patch "]
 )
@@ -138,7 +136,6 @@ SHELL_RUNS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("shell", SHELL_RUNS)
 def test_completion_works_in_real_bash_and_fish(shell):
     if shutil.which(shell) is None or shutil.which("kschedctl", path=BIN) is None:

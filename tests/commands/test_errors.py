@@ -78,7 +78,6 @@ TIE = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "markdown", "json"])
 def test_output_works_on_ascii_only_terminal(output):
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}

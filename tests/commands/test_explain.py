@@ -88,7 +88,6 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"explain-{name}.txt", result.out)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("width", [60, 80, 160])
 @pytest.mark.parametrize("fixture", ["explain-nowhere", "explain-somewhere", "explain-tie", "quickstart"])
 @pytest.mark.parametrize("output", ["table", "wide"])

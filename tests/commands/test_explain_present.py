@@ -54,7 +54,6 @@ UNEVEN = {
 """By cause: the other objects, the pod spec, whether it is a guess, and the tested step or the field that it sets."""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cause", UNEVEN)
 def test_uneven_pods_get_their_cause_and_a_tested_step(cause):
     others, spec, is_guess, step = UNEVEN[cause]
@@ -130,7 +129,6 @@ MANIFESTS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", MANIFESTS)
 @pytest.mark.parametrize(("count", "verdict"), [(4, "yes"), (6, "unknown")])
 def test_manifest_counts_the_replicas_that_fit(kind, count, verdict):

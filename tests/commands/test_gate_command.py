@@ -291,7 +291,6 @@ def test_survives_expectation_checks_loss_of_two_nodes(run, tmp_path):
     assert "if w1 and w2 fail" in lost  # no other node can access db-0's volume
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "nodes"),
     [

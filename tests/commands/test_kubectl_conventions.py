@@ -42,7 +42,6 @@ def cluster(tmp_path, monkeypatch):
     Path("cluster.yaml").write_text(yaml.safe_dump_all([node("n1"), deployment, *pods]))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["explain", "preempt", "capacity"])
 @pytest.mark.parametrize(
     ("short", "full"),
@@ -149,7 +148,6 @@ SCENARIO = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

@@ -49,7 +49,6 @@ def excerpt(result, shown):
     return result
 
 
-@pytest.mark.slow
 def test_guide_shows_real_results(assistant):
     shutil.copy(FIXTURES / "shop/prod.yaml", "cluster.yaml")
     guide = (ROOT / "docs/guides/assistants.md").read_text()

@@ -293,7 +293,6 @@ def test_graph_has_one_vertex_for_equivalent_pods(run, tmp_path):
     assert "pod/default/eager-2" not in graph
 
 
-@pytest.mark.slow
 def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
     made = []
 
@@ -308,7 +307,6 @@ def test_graph_flag_evaluates_no_pod_twice(run, monkeypatch, tmp_path):
     assert result == run("preempt", "-c", write_yaml("cluster.yaml", MIXED))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_caveat_shared_by_several_pods_is_printed_once(run, verb):
     cluster = [*NODES, *(pod(f"low-{n}", n, cpu="2") for n in ("n1", "n2")), *EAGER, *LARGE]

@@ -38,7 +38,6 @@ def age(text):
 
 
 class TestConvert:
-    @pytest.mark.slow
     @pytest.mark.parametrize("name", ["s.json", "s.json.gz"])
     def test_converts_manifests_to_snapshot(self, run, name):
         assert run("snapshot", "convert", str(PLAIN), "-o", name).code == 0
@@ -100,7 +99,6 @@ class TestConvert:
         assert "--names-to requires --redact names" in result.err
         assert not Path("r.json").exists()
 
-    @pytest.mark.slow
     def test_convert_writes_to_stdout_by_default(self):
         words = [sys.executable, "-m", "kschedctl", "snapshot", "convert", str(SHOP)]
         result = subprocess.run(words, capture_output=True, check=True, cwd=ROOT)
@@ -132,7 +130,6 @@ class TestInfo:
         assert ["cpu", "24", "14.2"] in lines
         assert ["memory", "96Gi", "18.2Gi"] in lines
 
-    @pytest.mark.slow
     @pytest.mark.parametrize("output", ["table", "markdown", "html"])
     def test_huge_resource_totals_use_scientific_notation(self, run, output):
         for name, count in (("few.json", 1), ("many.json", 12)):

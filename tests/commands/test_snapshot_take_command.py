@@ -181,7 +181,6 @@ class TestRbacAllowsOnlyNodesAndPods:
         assert "warning: persistentvolumeclaims" in result.err
         assert "default/a cannot be evaluated" in result.err
 
-    @pytest.mark.slow
     def test_pods_that_need_no_other_objects_are_evaluated(self, simulate):
         result = simulate(pod("a", cpu="1"))
         assert (result.code, result.out) == (
@@ -212,7 +211,6 @@ class TestRbacAllowsOnlyOneNamespace:
         server.hook = hook
         write_list("nodes.json", [node("n1")])
 
-    @pytest.mark.slow
     def test_nodes_from_file_are_combined_with_live_pods(self, run):
         result = run("explain", "-n", "shop", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
         assert result.code == 0
@@ -237,7 +235,6 @@ class TestRbacAllowsOnlyOneNamespace:
         assert ("nodes", "Forbidden") in [(gap["resource"], gap["reason"]) for gap in snapshot["missing"]]
         assert [note["code"] for note in snapshot["notes"]] == ["namespace-only"]
 
-    @pytest.mark.slow
     def test_name_of_a_pod_supplies_the_namespace(self, run):
         result = run("explain", "shop/b", "-c", "nodes.json", "--kubeconfig", "config", "-o", "json")
         assert json.loads(result.out)["selectedNode"] == "n1"
@@ -264,7 +261,6 @@ class TestStderr:
 
         return run_with
 
-    @pytest.mark.slow
     def test_insecure_skip_tls_verify_prints_no_library_warning(self, explain, server):
         def change(cluster, user):
             cluster.pop("certificate-authority")
@@ -288,7 +284,6 @@ class TestStderr:
         ]
         assert server.seen == []
 
-    @pytest.mark.slow
     def test_hanging_credential_plugin_times_out(self, explain):
         plugin = {
             "apiVersion": "client.authentication.k8s.io/v1",
@@ -299,7 +294,6 @@ class TestStderr:
         assert result.returncode == 2
         assert "`sh` timed out after 0.1s" in result.stderr
 
-    @pytest.mark.slow
     def test_unreachable_server_reports_connection_refused(self, explain):
         with closed_port() as address:
             result = explain(lambda cluster, user: cluster.update(server=f"https://{address}"))

@@ -247,7 +247,6 @@ def test_worker_crash_exits_2_with_message(sweep_of, monkeypatch):
     assert "exited unexpectedly" in result.err
 
 
-@pytest.mark.slow
 def test_html_output_has_heat_map_cells(run):
     page = run("sweep", FILE, "-j", "1", "-o", "html", "--orders", "1").out
     assert re.search(r'<td class="number heat-4 no">6</td>', page)
@@ -266,7 +265,6 @@ def test_results_with_nodes_needed_expectation_are_not_resumed(sweep_of, tmp_pat
         assert (result.code, json.loads(result.out)["resumed"]) == (0, 0)
 
 
-@pytest.mark.slow
 def test_expected_growth_comes_on_top_of_the_growth_of_an_axis(run, tmp_path):
     def verdicts(growth, *options):
         sweep = {

@@ -29,7 +29,6 @@ FORMATS = {"gate": ("table", "markdown", "html", "junit", "github")}
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_saved_report_renders_like_the_original_in_every_format(run, verb):
     direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "--orders", "1", "-o", form).out)
@@ -187,7 +186,6 @@ def test_open_flag_requires_html_output(run, command):
     assert "--open requires -o html" in result.err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("saved_as", ["json", "yaml", "html"])
 @pytest.mark.parametrize("pod_count", [0, 2])
 def test_list_opens_whole(run, in_tmp_path, saved_as, pod_count):

@@ -45,7 +45,6 @@ def test_saved_reports_open(run, output):
             assert result.code == 0, f"{path}: {result.err}"
 
 
-@pytest.mark.slow
 def test_documented_program_runs():
     result = subprocess.run([sys.executable, "library.py"], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr

@@ -94,7 +94,6 @@ def test_warning_for_a_moved_name_shows_the_released_path() -> None:
         pkgutil.resolve_name("kschedctl.framework.default_plugins:ExtensionPoint")
 
 
-@pytest.mark.slow
 def test_current_code_imports_no_old_path() -> None:
     old_imports = tuple(f"from kschedctl.{old}{end}" for old in MOVED_PACKAGES for end in ". ")
     sources = [*ROOT.glob("kschedctl/**/*.py"), *ROOT.glob("commands/*.py")]

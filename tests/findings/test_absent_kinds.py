@@ -172,7 +172,6 @@ class TestExplain:
         answer = explain_pod(load(*NODES, *objects), made(candidate))
         assert absent_kinds(answer.cluster) == expected
 
-    @pytest.mark.slow
     @pytest.mark.parametrize(("objects", "candidate", "expected"), EXPLAINED)
     def test_cluster_built_in_python_has_no_absent_kind_caveats(self, objects, candidate, expected):
         cluster = Cluster([made(item) for item in [*NODES, *objects]], scheduler_of())

@@ -127,7 +127,6 @@ class TestNotEvaluated:
         )
         assert verdict(report) == "default/p cannot be evaluated: objects that it depends on could not be read"
 
-    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("missing", "fields"),
         [

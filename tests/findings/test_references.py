@@ -184,7 +184,6 @@ def test_replacement_needs_what_was_deleted(strict_outcome, kind, question):
     assert strict_outcome(cluster, [PROBE], **question)[1] == set()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_release_repairs_a_live_workload(strict_outcome, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]

@@ -162,7 +162,6 @@ def test_stale_records_and_transient_states_stay_green(run, name):
     assert (done.code, done.out[0]) == (0, "✓")
 
 
-@pytest.mark.slow
 def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(run):
     def explain(count):
         deployment, replica_set = s.deployment("web", count)
@@ -212,7 +211,6 @@ def test_other_formats_name_every_workload_and_escape_recorded_text(run, output)
     assert output == "wide" or "<script>alert" not in out
 
 
-@pytest.mark.slow
 def test_saved_list_can_be_viewed(run):
     Path("r.json").write_text(run("explain", "-c", cluster_file(incident()), "-o", "json").out)
     assert "checkout-11" in run("view", "r.json", "-o", "markdown").out

@@ -391,7 +391,6 @@ def test_endless_preemption_is_reported(ask):
     assert "queue-endless-preemption" in caveats(submit(ask, recorded.get("scenario", recorded)["objects"]))
 
 
-@pytest.mark.slow
 def test_simulate_admits_the_jobs_that_kueue_admitted(ask):
     with gzip.open(BUNDLED_KUEUE_CASES) as lines:
         # A pod that violates a LimitRange is an input error.

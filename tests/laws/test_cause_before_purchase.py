@@ -63,7 +63,6 @@ def test_priority_of_a_daemon_set_precedes_any_node(problem, command):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "problem", ["agent-rollout-on-full-node", "daemonset-without-priority", "injected-daemonset-grew"], indirect=True
 )

@@ -44,7 +44,6 @@ def test_formats_for_ci_have_only_the_context(question, kubeconfig):
         assert str(kubeconfig) not in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("options", "shown"), [((), "(admin)"), (("--redact", "names"), "redacted")])
 def test_screen_of_a_snapshot_says_where_its_names_are_from(kubeconfig, options, shown):
     cli.run("snapshot", "take", "--kubeconfig", str(kubeconfig), "-o", "prod.json", *options)

@@ -50,7 +50,6 @@ class TestCredentials:
     def test_context_can_be_selected_by_name(self, kubeconfig):
         assert connect(str(kubeconfig), "viewer").context == "viewer"
 
-    @pytest.mark.slow
     def test_token_file_authenticates(self, edit, tmp_path):
         (tmp_path / "token").write_text(TOKENS["admin"])
 
@@ -60,7 +59,6 @@ class TestCredentials:
 
         assert nodes_seen_by(connect(edit(change))) == 45
 
-    @pytest.mark.slow
     def test_in_cluster_service_account_is_used_without_kubeconfig(self, monkeypatch, tmp_path, server):
         from kubernetes import config
         from kubernetes.config import incluster_config

@@ -37,7 +37,6 @@ def cli(configure, server, tmp_path, monkeypatch, capsys):
     return output
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "namespaces"),
     [

@@ -43,7 +43,6 @@ def nodes_seen_by(connection):
 
 
 class TestWorkingPlugin:
-    @pytest.mark.slow
     def test_token_from_plugin_authenticates(self, with_plugin):
         assert nodes_seen_by(connect(with_plugin(f"echo '{credential(token=TOKENS['admin'])}'"))) == 45
 
@@ -52,7 +51,6 @@ class TestWorkingPlugin:
         with pytest.raises(ClusterError, match="PEM"):  # passed to the TLS library unchanged
             nodes_seen_by(connect(with_plugin(f"echo '{result}'")))
 
-    @pytest.mark.slow
     def test_kubeconfig_token_takes_precedence_over_plugin(self, with_plugin, kubeconfig):
         with_plugin("exit 1")
         data = json.loads(kubeconfig.read_text())
@@ -60,7 +58,6 @@ class TestWorkingPlugin:
         kubeconfig.write_text(json.dumps(data))
         assert nodes_seen_by(connect(str(kubeconfig))) == 45
 
-    @pytest.mark.slow
     def test_relative_command_is_resolved_against_kubeconfig_directory(self, with_plugin, tmp_path, monkeypatch):
         path = with_plugin(f"echo '{credential(token=TOKENS['admin'])}'", command="./plugin")
         monkeypatch.chdir("/")

@@ -67,7 +67,6 @@ def test_requests_do_not_grow_with_the_namespaces(run_live, server):
     assert not server.paths(SCALED_OBJECTS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [

@@ -47,7 +47,6 @@ class TestGoodServer:
     def test_snapshot_contains_every_object(self, admin):
         assert kinds(take(admin)) == recorded()
 
-    @pytest.mark.slow
     def test_nodes_match_api_server_responses(self, admin, server):
         nodes = {obj.name: obj for obj in take(admin).objects if isinstance(obj, Node)}
         assert len(nodes) == 45
@@ -56,13 +55,11 @@ class TestGoodServer:
             whole = msgspec.convert({**item, "apiVersion": "v1", "kind": "Node"}, Node)
             assert nodes[whole.name] == reduce_object(whole)
 
-    @pytest.mark.slow
     def test_pods_keep_api_server_order(self, admin):
         pods = [(obj.namespace, obj.name) for obj in take(admin).objects if isinstance(obj, Pod)]
         assert len(pods) == 230
         assert pods == sorted(pods)
 
-    @pytest.mark.slow
     def test_header_records_time_server_and_versions(self, admin, server):
         server.always("/version", Reply(200, {"gitVersion": "v1.36.2"}))
         header = take(admin).header
@@ -74,7 +71,6 @@ class TestGoodServer:
         assert header.resource_versions["csinodes.storage.k8s.io"] == "744"
         assert header.notes == ()
 
-    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("emulated", "told"),
         [("37", "v1.37.2"), ("36", "v1.37.2 emulating 1.36"), ("", "v1.37.2")],
@@ -104,17 +100,14 @@ class TestGoodServer:
         assert {seen.method for seen in server.seen} == {"GET"}
         assert len(server.seen) > len(KINDS)
 
-    @pytest.mark.slow
     def test_chunk_size_is_sent_as_list_limit(self, admin, server):
         take(admin, chunk_size=77)
         assert [query["limit"] for query in server.paths(PODS)] == ["77"] * 3
 
-    @pytest.mark.slow
     def test_chunk_size_zero_disables_pagination(self, admin, server):
         take(admin, chunk_size=0)
         assert all("limit" not in query for query in server.paths(PODS))
 
-    @pytest.mark.slow
     def test_progress_is_reported_after_each_page(self, admin):
         steps = []
 
@@ -133,7 +126,6 @@ class TestGoodServer:
             ("pods", 230, 230),
         ]
 
-    @pytest.mark.slow
     def test_live_cluster_loads_with_all_objects_and_origin(self, admin):
         loaded = read_cluster(admin, NOW)
         assert len(loaded.objects) == sum(recorded().values())
@@ -220,7 +212,6 @@ class TestVersions:
     CLAIMS = "/apis/resource.k8s.io/{}/resourceclaims"
     NOT_FOUND = status(404, "NotFound", "the server could not find the requested resource")
 
-    @pytest.mark.slow
     def test_falls_back_to_older_api_version(self, admin, server):
         server.always(self.CLAIMS.format("v1"), self.NOT_FOUND)
         claim = {"metadata": {"name": "c", "namespace": "default", "uid": "u"}, "spec": {}}
@@ -248,7 +239,6 @@ TROUBLE = {
 
 
 class TestServerFaults:
-    @pytest.mark.slow
     @pytest.mark.parametrize("reply", TROUBLE.values(), ids=TROUBLE)
     def test_transient_server_error_is_retried(self, admin, server, reply):
         server.plan(PODS, reply)
@@ -260,13 +250,11 @@ class TestServerFaults:
         server.plan(PODS, Reply(200, whole.body, cut=True))
         assert kinds(take(admin)) == recorded()
 
-    @pytest.mark.slow
     def test_retry_after_header_is_honored(self, admin, server, retry_clock):
         server.plan(PODS, Reply(429, {}, {"Retry-After": "2"}))
         take(admin)
         assert retry_clock.pauses == [2]
 
-    @pytest.mark.slow
     def test_request_timeout_is_30_seconds(self, admin, server, retry_clock):
         assert kinds(take(admin, timeout=120.0)) == recorded()
         assert set(retry_clock.request_timeouts.values()) == {30}
@@ -338,14 +326,12 @@ class TestServerFaults:
         with pytest.raises(ClusterError, match=f"sent {re.escape(told)}"):
             take(admin)
 
-    @pytest.mark.slow
     def test_null_fields_are_treated_as_absent(self, admin, server):
         node = {"metadata": {"name": "n1", "labels": None}, "spec": {"taints": None}, "status": {}}
         server.always(NODES, items("Node", node))
         nodes = [obj for obj in take(admin).objects if isinstance(obj, Node)]
         assert [node.name for node in nodes] == ["n1"]
 
-    @pytest.mark.slow
     def test_null_items_are_treated_as_empty_list(self, admin, server):
         server.always(PDBS, Reply(200, {"items": None, "metadata": {"resourceVersion": "7"}}))
         assert kinds(take(admin)) == recorded() - Counter(PodDisruptionBudget=1000)
@@ -366,7 +352,6 @@ class TestServerFaults:
         with pytest.raises(KeyboardInterrupt):
             take_snapshot(admin, NOW, observer=Interrupts())
 
-    @pytest.mark.slow
     def test_interrupt_does_not_wait_for_a_request_in_flight(self, admin, server):
         requested = server.hang(PDBS)
         threading.Thread(target=lambda: requested.wait() and interrupt_main(), daemon=True).start()
@@ -397,7 +382,6 @@ class TestNodesThatJoin:
         assert [note.code for note in snapshot.header.notes] == ["nodes-gone"]
         assert len(server.paths(NODES)) == 2
 
-    @pytest.mark.slow
     def test_finished_pod_on_unknown_node_causes_no_relist(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "gone", "Succeeded")))
         server.always(NODES, items("Node", self.node("n1")))

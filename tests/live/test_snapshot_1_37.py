@@ -68,7 +68,6 @@ def test_no_feature_gate_is_inferred_without_pod_groups(admin: Connection) -> No
     assert cluster.summary.caveats == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("server", [DEFAULT, GROUPS], indirect=True)
 def test_pending_pod_messages_match_real_kube_scheduler(admin: Connection) -> None:
     cluster = Cluster.of(read_cluster(admin, NOW), ())

@@ -95,7 +95,6 @@ def test_billion_replica_workload_fills_nodes_and_counts_the_rest(run, workload,
     assert part["placed"] == (0 if without_room else 4)
 
 
-@pytest.mark.slow
 def test_text_output_reports_full_pending_pod_count(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
@@ -105,7 +104,6 @@ def test_text_output_reports_full_pending_pod_count(run):
     assert "and 999,999,000 more" in " ".join(wide.split())
 
 
-@pytest.mark.slow
 def test_replicas_of_another_scheduler_are_counted_separately(run):
     other = TEMPLATE | {"spec": TEMPLATE["spec"] | {"schedulerName": "other"}}
     spec = WORKLOADS[0]["spec"] | {"template": other}
@@ -129,7 +127,6 @@ def test_gate_counts_all_pending_replicas(run):
     assert "999,999,996 pods stay pending, expected at most 2000" in " ".join(result.out.split())
 
 
-@pytest.mark.slow
 def test_sweep_counts_all_replicas(run):
     """Trials with the same placements are equal, however many of the unschedulable pods are materialized."""
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))

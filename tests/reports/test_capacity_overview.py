@@ -54,7 +54,6 @@ def test_rows_totals_and_json_agree(seed):
     assert re.findall("Next step.*", screen)[:1] == re.findall("Next step.*", wide)[:1]
 
 
-@pytest.mark.slow
 def test_growth_with_a_spare_node_is_the_most_that_survives_a_loss():
     cluster = pools(800, 1000)
     percent = Case("capacity", cluster).report()["growthAfterNodeLoss"]["percent"]

@@ -95,7 +95,6 @@ def test_already_pending_pods_have_their_own_label(report, command):
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", WITH_IGNORE_PENDING)
 def test_ignore_pending_is_suggested_only_if_it_helps(report, command):
     ignored = report(command, "--ignore-pending", objects=[STALE])
@@ -144,7 +143,6 @@ def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
     assert "Add 1 node" not in out
 
 
-@pytest.mark.slow
 def test_gate_explains_why_zone_loss_is_not_survived(report):
     report("gate", cpu="2")
     Path("gate.json").write_text(json.dumps(scenario({"survives": {"zones": 1}}, manifests=["release.json"])))

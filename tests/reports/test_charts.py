@@ -199,7 +199,6 @@ def test_preemption_tree_follows_victims(report):
     assert [item.label for item in web.children[0].children] == ["default/batch"]
 
 
-@pytest.mark.slow
 def test_compare_charts_nodes_that_gain_and_lose_pods(report):
     shop = ("fixtures/release-shop/manifests", "-c", SHOP)
     bars, grid = compare_figures(report(SideBySide, "compare", *shop, "--drain", "w1"))

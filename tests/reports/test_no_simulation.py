@@ -6,8 +6,6 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
-import pytest
-
 import kschedctl.reports
 
 REPORTS = Path(kschedctl.reports.__file__).parent
@@ -43,12 +41,10 @@ def called_names(tree):
     return {call.func.id for call in nodes_of(tree, ast.Call) if isinstance(call.func, ast.Name)}
 
 
-@pytest.mark.slow
 def test_reports_do_not_fork_settle_or_decide():
     assert [path for path in SOURCES if uses_the_simulator(syntax_tree(path))] == []
 
 
-@pytest.mark.slow
 def test_reports_call_no_imported_function_that_simulates():
     calls = [
         (path, alias.name)

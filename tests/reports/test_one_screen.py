@@ -111,7 +111,6 @@ def test_a_yes_fits_one_screen(run, command):
     assert_fits(result.stdout)
 
 
-@pytest.mark.slow
 def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_memory(run):
     cluster = [node("big", memory="64Gi"), node("small"), running("full", "small", memory="8100Mi")]
     cluster += [running(name, "big", memory=size) for name, size in (("llm", "24Gi"), ("a", "300Mi"), ("b", "1Gi"))]

@@ -8,7 +8,6 @@ from tests.support.builders import node, pod
 from tests.support.releases import deployment
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize(("count", "is_minimal"), [(1, True), (2, False)])
 def test_failed_run_without_new_nodes_proves_that_one_is_needed(count, is_minimal):

@@ -50,7 +50,6 @@ def test_omitted_replicas_get_the_same_fixes_as_the_live_count(run, command):
     assert "only replica" not in json.dumps(omitted)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate -f", "gate -f", "explain"])
 @pytest.mark.parametrize(("written", "fixed"), [("1200", "1200m"), ("500", "500m"), ("9000", "500m")])
 def test_first_fix_adds_a_missing_unit_if_that_fits(run, command, written, fixed):
@@ -59,7 +58,6 @@ def test_first_fix_adds_a_missing_unit_if_that_fits(run, command, written, fixed
     assert f"{written}000m" not in report["blocked"][0]["cause"]["text"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("zones", "zone"), [({}, "b"), ({"zones": ["a"]}, "a")])
 def test_plan_has_one_cause_and_the_zone_of_its_nodes(run, zones, zone):
     catalog = VERSION | {"kind": "Catalogue", "shapes": [{"name": "standard", "like": "b1", **zones}]}

@@ -232,7 +232,6 @@ def test_set_overrides_the_values_files(follow, flag):
     assert [follow("Helm", {}, files, flags=f"{flag} cpu={cpu}") for cpu in (300, 9000)] == [0, 1]
 
 
-@pytest.mark.slow
 def test_unchanged_application_is_not_written_despite_random_values(follow):
     assert follow("Argo CD", argo(helm()), argo(helm())) == 0
     assert list(Path("rendered").glob("*/*")) == []
@@ -343,7 +342,6 @@ def test_application_that_cannot_be_rendered_stands_for_those_that_it_creates(fo
     assert [follow("Argo CD", files(1), head) for head in (files(1, "a"), files(9000))] == [0, 2]
 
 
-@pytest.mark.slow
 def test_label_that_names_a_directory_is_no_reference(follow):
     def files(cpu):
         own = {"apps/kustomization.yaml": [{"commonLabels": {"app": "a"}}], "apps/a/web.yaml": [app("web", cpu=cpu)]}

@@ -20,7 +20,6 @@ def replay(ask, *entries):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "code"),
     [

@@ -73,7 +73,6 @@ def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, s
     assert results() == with_shortcuts
 
 
-@pytest.mark.slow
 def test_evictions_from_cordoned_nodes_cause_fewer_retries(ask, monkeypatch):
     calls = []
     decide = Scheduler.decide

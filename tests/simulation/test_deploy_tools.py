@@ -44,7 +44,6 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
     assert ask(f"{SIMULATE} --no-fixes", cluster=RUNNING, chart=chart)[0] == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):

@@ -33,7 +33,6 @@ def test_drain_recreates_stateful_set_pods_after_other_pods(ask):
     assert placements(ask, "old", [*nodes, *pods]) == (1, {"db-0": None, "web-0": "a"})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), [("old-1", "old-2"), ("old-2", "old-1")])
 def test_replacement_order_does_not_depend_on_drained_node_names(ask, first, second):
     nodes = [node(name, "z1", cpu="8") for name in (first, second)]

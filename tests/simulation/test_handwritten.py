@@ -54,7 +54,6 @@ def assumed_paths(report):
     return {setting["path"] for note in notes for setting in note["settings"]}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
 @pytest.mark.parametrize(
     ("cluster", "spec", "verdict", "path"),

@@ -46,7 +46,6 @@ def verdict(cluster, fix, options=DELETE):
     return run_with_fix(f"simulate -o json {options}", cluster, fix).report["verdict"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ReplicaSet", "DaemonSet"])
 @pytest.mark.parametrize(
     ("field", "resources"), [("defaultRequest", cpu("5")), ("default", cpu("5", "requests", "limits"))]

@@ -58,7 +58,6 @@ def answer(ask):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("controller", "command"),
     [

@@ -100,7 +100,6 @@ def snapshot(folder, *arguments):
     return python(folder, "-m", "kschedctl", "snapshot", *arguments)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", ["snapshot", "list", "directory"])
 def test_both_kinds_survive_a_round_trip(folder, form):
     snapshot(folder, "convert", "cluster.json", "--to", form, "-o", form)
@@ -125,13 +124,11 @@ def test_names_are_redacted_consistently(folder):
     assert added["spec"]["priorityClassSource"] == "pod"
 
 
-@pytest.mark.slow
 def test_role_lists_both_kinds(folder):
     lines = snapshot(folder, "rbac", "-o", "table").splitlines()
     assert {"list  workloads.scheduling.k8s.io", f"list  workloads.{GROUP}"} <= set(lines)
 
 
-@pytest.mark.slow
 def test_names_messages_and_versions_belong_to_their_own_kind(folder):
     script = f"""
 from kschedctl.scheduler.framework.versions import parse_version

@@ -220,7 +220,6 @@ def test_growth_needs_a_class_that_expands(name, path, route):
     assert [apply(name, release, route, expands=expands).exit_code for expands in (True, False)] == [0, 1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", ["base", "pods"])
 @pytest.mark.parametrize(
     ("name", "path"),

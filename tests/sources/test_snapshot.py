@@ -122,7 +122,6 @@ def test_empty_cluster_round_trips():
     assert (loaded.objects, loaded.snapshots) == ([], (HEADER,))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("category", CATEGORIES)
 def test_conformance_clusters_round_trip(category):
     for case in some_cases(category, 10):

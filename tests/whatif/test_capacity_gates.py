@@ -108,7 +108,6 @@ def test_except_pinned_needs_a_failure_to_test():
     assert "survives.nodes" in cli.run(*case.arguments, exit_codes=(2,)).stderr
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("cpu", "is_set_aside"), [(9000, True), (3500, False)])
 def test_pending_workload_ends_growth_only_if_nodes_would_help(cpu, is_set_aside):
     cluster = [*pool("ab"), *app("web", "a", "b", cpu=1000), *app("stuck", "", "", cpu=cpu)]
@@ -212,7 +211,6 @@ def test_pods_that_nothing_replaces_are_counted():
     assert report["pools"][0]["podsWithoutController"] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", AUTOSCALERS)
 @pytest.mark.parametrize("spare", [0, 2])
 def test_full_pool_is_sent_to_its_autoscaler_only_below_its_limit(autoscaler, spare):

@@ -232,7 +232,6 @@ def test_pool_counts_pod_slots_and_only_nodes_that_the_same_pods_can_use():
     assert 'kschedctl_pool_headroom_ratio{pool="general",resource="cpu"} 0.5\n' in metrics
 
 
-@pytest.mark.slow
 def test_number_of_processes_changes_no_result():
     web, cart = workloads(m.deployment)
     case = Case("check --no-fixes", [*nodes(), *web, *cart, *app("big", "a1", "a2", "b1", cpu=3000), cron_job()])

@@ -118,7 +118,6 @@ def test_node_count_checks_fail_if_pods_exceed_the_quota(ask, check):
     assert ask("gate g.json -c c.json -f m.json", c=[*NODES, QUOTA], m=release, g=scenario(check))[0] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("at_most", "code"), [(17, 1), (18, 0)])
 def test_nodes_needed_follows_a_rollout_that_advances_one_pod_at_a_time(ask, at_most, code):
     strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}

@@ -61,7 +61,6 @@ def test_golden_sequence_cases_are_found():
     assert CASES
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("travels", [False, True], ids=["here", "travelling"])
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.scenario.version}-{case.scenario.name}")
 def test_nodes_and_victims_match_kube_scheduler_sequences(case, travels):

@@ -54,7 +54,6 @@ def test_usable_room(workloads, amount, percent):
     assert (room["resource"], room["amount"], room["percent"]) == ("cpu", amount, percent)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cpu", [300, 700, 1100])
 def test_room_for_one_size_is_what_the_scheduler_places(cpu):
     web = app("web", *"aab", cpu=cpu)

@@ -162,7 +162,6 @@ def test_unpickled_cluster_gives_the_same_explain_report(folder, objects, candid
     assert answers(here, asked) == before
 
 
-@pytest.mark.slow
 def test_another_process_gives_the_same_explain_report():
     here = Cluster.load(str(FIXTURES / "quickstart" / "cluster.yaml"))
     asked = str(FIXTURES / "quickstart" / "pod.yaml")

@@ -183,7 +183,6 @@ def test_transaction_moves_the_pods_when_it_settles(tmp_path):
         assert [answer.node for answer in transaction.settle()] == ["a1", None, None]
 
 
-@pytest.mark.slow
 def test_plan_compares_types_and_saves_the_cheapest():
     objects = app("web", *NODES, cpu=1500, strategy={"rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}})
     report = planned("", objects, "--save-fix fix.yaml", shapes=[*SHAPES, shape("tiny", 1, 0.01)])

@@ -169,7 +169,6 @@ def test_unread_vpas_are_not_said_to_be_absent(question, reason, command):
     assert command in message
 
 
-@pytest.mark.slow
 def test_shrink_compares_three_sizes_and_saves_the_patches(golden):
     objects = [m.node("c1"), *WEB, *app("api", "a1", "b1"), vpa("web", "1"), vpa("api", "300m"), vpa("gone", "1")]
     question = case(f"{SHRINK} --catalogue types.json", objects, types=catalogue("a1", pricePerHour=0.5))

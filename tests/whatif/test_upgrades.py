@@ -118,7 +118,6 @@ def test_pod_that_moves_twice_is_reported_for_each_move(ask):
     assert [(p["node"], p["placedOn"]) for p in report["pods"]] == [("a1", "a1-new-1"), ("a1-new-1", "a1")]
 
 
-@pytest.mark.slow
 def test_pod_blocked_by_spread_is_scheduled_once_the_node_is_deleted(ask):
     spread = [SPREAD | {"topologyKey": "kubernetes.io/hostname"}]
     pods = [replica(f"w{i}", "a1", labels=WEB, topologySpreadConstraints=spread) for i in range(3)]

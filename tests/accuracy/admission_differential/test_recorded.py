@@ -14,7 +14,6 @@ KNOWN_MISSES = {
 """Seeds that the server rejects and kschedctl accepts, each with the reason."""
 
 
-@pytest.mark.slow
 def test_recording_matches_the_generator():
     assert [case["manifest"] for case in CASES] == [generate(case["seed"])["manifest"] for case in CASES]
 

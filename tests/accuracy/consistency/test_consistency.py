@@ -55,7 +55,6 @@ def test_sample_seeds_cover_every_cluster_feature():
     }
 
 
-@pytest.mark.slow
 def test_printed_commands_reproduce_a_disagreement(tmp_path, monkeypatch):
     def different_questions(case):
         drain_all = case.run("drain", "*", "-c", "cluster.json")

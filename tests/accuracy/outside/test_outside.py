@@ -165,7 +165,6 @@ def _cluster_and_report(factory, arguments):
     return made, report_on_cluster(factory.mktemp("outside"), made, arguments(made))
 
 
-@pytest.mark.slow
 def test_checker_accepts_correct_simulate_report(simulated):
     made, report = simulated
     assert list(simulation(World(made.objects, made.release), report)) == []
@@ -201,7 +200,6 @@ def elsewhere(report, made):
     first["node"] = next(name for name in made.nodes if name != first["node"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tamper", "told"),
     [
@@ -220,7 +218,6 @@ def test_checker_rejects_tampered_simulate_report(simulated, tamper, told):
     assert any(told in text for text in result), result
 
 
-@pytest.mark.slow
 def test_checker_detects_pdb_violation_in_tampered_drain_report(drained):
     made, report = drained
     assert list(drain(World(made.objects), report)) == []

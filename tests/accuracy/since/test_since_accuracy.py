@@ -28,7 +28,6 @@ def test_faults_after_all_nodes_were_replaced():
     assert_share([row for record in records for row in score_record(record, "--no-fixes")], 0.9)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", benchmark.FAULTS)
 def test_small_benchmark_names_its_fault(tmp_path, fault):
     benchmark.write_inputs(tmp_path, nodes=12, differences=40)

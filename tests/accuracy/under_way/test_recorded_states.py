@@ -50,7 +50,6 @@ def test_commands_name_the_same_cause(name):
     assert len({result.report["blocked"][0]["cause"]["type"] for result in results}) == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", HEALTHY)
 def test_change_that_goes_on_to_finish_passes(name):
     record = RECORDS[name]

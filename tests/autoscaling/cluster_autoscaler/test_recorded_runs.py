@@ -37,7 +37,6 @@ def records_with(key):
     return pytest.mark.parametrize("record", [r for r in RECORDS if key in r], ids=lambda record: record["name"])
 
 
-@pytest.mark.slow
 @records_with("outcomes")
 def test_scale_up_ends_as_the_real_one_does(ask, record):
     _, report = ask(f"simulate --autoscale -f release.json {INPUTS}", **record["files"])

@@ -78,7 +78,6 @@ def findings(tmp_path, monkeypatch):
     return of
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "release",
     [

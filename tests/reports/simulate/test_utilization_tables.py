@@ -30,7 +30,6 @@ def shares(row):
     return [cell for cell in row.cells if isinstance(cell, FractionCell)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("unchanged", "drawn"), [(0, [True, True]), (1, [True, True]), (3, [False])])
 def test_all_rows_have_bars_if_any_changed(report, unchanged, drawn):
     load = [replace(row, after=row.before) for row in report.load[:unchanged]] + report.load[unchanged:]

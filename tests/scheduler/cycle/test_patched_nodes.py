@@ -320,7 +320,6 @@ def test_patched_nodes_give_the_same_decisions_as_a_rebuilt_cluster(
     play(Twin(seed, how), steps)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("patch", sorted(PATCHES))
 @pytest.mark.parametrize("how", ["reused", "in full"])
 def test_every_kind_of_node_patch_invalidates_cached_decisions(how: str, patch: str) -> None:

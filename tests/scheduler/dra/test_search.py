@@ -185,7 +185,6 @@ def random_offer(rng: random.Random) -> list[ResourceSlice | ResourceClaim]:
     return [*pool(rng.choice(["4", "8", "40"]), *offered), *held]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("features", [IN_1_36, IN_1_36_2, IN_1_34], ids=["1.36", "1.36.2", "1.34"])
 def test_pruning_equivalent_devices_does_not_change_the_allocation(
     monkeypatch: pytest.MonkeyPatch, features: Features

@@ -43,7 +43,6 @@ def strategy(**fields):
     return profile("NodeResourcesFit", {"scoringStrategy": fields})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", ["1.34", "1.36", "1.38"])
 @pytest.mark.parametrize("kind", ["LeastAllocated", "MostAllocated"])
 def test_fast_path_matches_the_plugins_as_the_cluster_changes(version, kind):

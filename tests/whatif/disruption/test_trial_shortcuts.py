@@ -108,7 +108,6 @@ def test_proven_restarts_pass_without_new_nodes():
     assert count > 30
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "budget"), [(2, 20), (3, 40), (4, 3000)])
 def test_other_processes_find_the_same_risks_and_scale_ups(seed, budget, monkeypatch):
     monkeypatch.setattr(cuts, "_CYCLES_FOR_DETAIL", budget)

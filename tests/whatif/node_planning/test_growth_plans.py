@@ -28,7 +28,6 @@ def test_plan_gets_a_node_for_a_pod_that_another_order_leaves_over(cpu, orders, 
     assert "order-dependent" not in unknown_codes(report)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("large_pods", "small_pods", "cost"), [(1, 2, 0.17), (1, 1, 0.1), (2, 3, 0.34)])
 def test_margin_is_bought_in_the_cheapest_node_size(large_pods, small_pods, cost):
     cluster = [m.node(f"big{index}", cpu=2000) for index in range(large_pods)]

@@ -71,7 +71,6 @@ def test_search_respects_the_node_limit_of_a_cheap_type(price, cost):
     assert sum(fleet.mix[:2]) == 2
 
 
-@pytest.mark.slow
 def test_search_finds_a_mix_that_depends_on_pod_order():
     """Balanced fleets of this problem leave no node for its late, large pods."""
     result = plans.solved(27, 200, large_pods=False)

@@ -59,7 +59,6 @@ def test_count_above_the_maximum_of_the_node_groups_is_uncertain(count, exceeds)
     assert ("pool-autoscaled" in unknown_codes(case.report())) is exceeds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("spare", "added"), [(2, (2, "c4")), (4, (1, "c16")), (0, (1, "c16"))])
 def test_own_types_keep_to_the_node_pool_limit_if_they_can(spare, added):
     members = [m.node("small"), m.node("large", cpu=16000)]

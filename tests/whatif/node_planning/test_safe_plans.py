@@ -37,7 +37,6 @@ def names(workloads):
 both_plans = pytest.mark.parametrize("ask", [resized, shrunk])
 
 
-@pytest.mark.slow
 @both_plans
 def test_report_has_the_minimum_and_the_safe_plan_has_its_own_key(ask):
     report = ask().report
@@ -64,7 +63,6 @@ def test_pool_that_survives_no_loss_today_has_no_safe_plan(ask):
     assert ask(objects=[*pinned, *STORE]).report["safePlan"] is None
 
 
-@pytest.mark.slow
 @both_plans
 @pytest.mark.parametrize("survive", ["nodes=1", "today"])
 def test_failure_of_another_pool_is_only_noted(ask, survive):

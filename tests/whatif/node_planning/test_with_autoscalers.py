@@ -33,7 +33,6 @@ def test_catalogue_and_autoscaler_are_enough_only_together(plan):
     assert plan([m.deployment("web", 16, m.pod_spec(2000))], 4, limit=3) == (True, 3)
 
 
-@pytest.mark.slow
 def test_plan_covers_only_pods_that_no_pool_can_run(plan):
     pinned = m.deployment("db", 1, m.pod_spec(4000, nodeSelector={"pool": "bought"}))
 

@@ -102,7 +102,6 @@ def test_base_excuses_only_the_pool_that_is_no_fuller(replicas, passes):
     assert (limit_of(result)["passed"], len(limit_of(result)["excused"])) == (passes, 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", ["", "--survive nodes=1"])
 @pytest.mark.parametrize("cluster", [[*POOLS, *TRAINER], DILUTED["tainted without pools"]], ids=["pools", "no pools"])
 def test_tested_fix_meets_all_options(cluster, options):
@@ -114,7 +113,6 @@ def test_tested_fix_meets_all_options(cluster, options):
     assert cli.ask(f"{LIMIT} {options} --changes fix.yaml", cluster, release).passed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", ["karpenter", "cluster-autoscaler"])
 @pytest.mark.parametrize(("share", "passes"), [("77%", True), ("76%", False)])
 def test_new_nodes_count_for_their_pool(autoscaler, share, passes):

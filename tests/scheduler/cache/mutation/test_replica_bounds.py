@@ -20,7 +20,6 @@ def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, 
     assert ask("gate g.json -c c.json", g=scenario({"schedulable": "all"}, manifests=["m.json"]))[0] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "replicas", "autoscalers", "mode", "expected"),
     [
