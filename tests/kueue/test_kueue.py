@@ -381,9 +381,9 @@ def test_snapshot_gives_the_same_decision(ask, options):
 
 def submit(ask, objects):
     jobs = [obj for obj in objects if obj["kind"] == "Job"]
-    return ask(f"{SIMULATE} --orders 1", cluster=[*NODES, *(obj for obj in objects if obj not in jobs)], release=jobs)[
-        1
-    ]
+    cluster = [*NODES, *(obj for obj in objects if obj not in jobs)]
+    _, report = ask(f"{SIMULATE} --orders 1 --no-fixes", cluster=cluster, release=jobs)
+    return report
 
 
 def test_endless_preemption_is_reported(ask):

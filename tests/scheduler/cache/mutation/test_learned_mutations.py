@@ -125,7 +125,7 @@ RELEASES = {
 
 @pytest.mark.parametrize(("objects", "fields", "fit", "unknown"), RELEASES.values(), ids=RELEASES)
 def test_new_replicas_get_sidecars_and_requests_seen_on_running_pods(ask, objects, fields, fit, unknown):
-    _, report = ask(RELEASE, c=[*nodes(), *objects], m=[deployment(12, **fields)])
+    _, report = ask(f"{RELEASE} --no-fixes", c=[*nodes(), *objects], m=[deployment(12, **fields)])
     assert (counts(report), "mutation-unknown" in caveats(report)) == ((fit, 12 - fit), unknown)
 
 
