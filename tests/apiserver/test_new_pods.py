@@ -168,7 +168,7 @@ def outcome_of(result):
     return result.metadata, result.spec, result.violations
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_reused_answers_equal_fresh_ones(seed):
     rng = random.Random(seed)

@@ -1,6 +1,5 @@
 """Bisection finds a set of which each member is needed, in few trials."""
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,7 +8,6 @@ from kschedctl.causes.suspects.differences import in_one_patch
 from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, replace_op
 
 
-@pytest.mark.campaign
 @given(st.sets(st.integers(0, 999), min_size=1, max_size=3))
 def test_independent_faults_take_logarithmic_trials(faults):
     trials = []

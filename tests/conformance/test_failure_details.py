@@ -36,7 +36,6 @@ def events(scenario, *, every_failure):
     return [(d.outcome, d.event) for d in decisions(scenario, every_failure=every_failure)]
 
 
-@pytest.mark.campaign
 @pytest.mark.parametrize("file", WITH_DEVICES, ids=lambda file: file.category)
 def test_collecting_all_failures_does_not_change_outcome_or_event(file, sample):
     for case in sample(decided(file)):

@@ -1,6 +1,5 @@
 """The shortcut for ordinary pods finds the feasible and the best nodes that kube-scheduler recorded."""
 
-import pytest
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
@@ -36,7 +35,6 @@ def compare(case, shortcuts):
     return count
 
 
-@pytest.mark.campaign
 def test_goldens_hold_through_the_shortcut(sample, monkeypatch):
     select = OrdinaryPods.select
     shortcuts = []

@@ -34,7 +34,6 @@ PIECES = st.one_of(
 PATTERNS = st.lists(PIECES, min_size=1, max_size=5).map("".join)
 
 
-@pytest.mark.campaign
 @examples(400)
 @given(PATTERNS, st.text("ab1 A\n", max_size=9))
 def test_find_matches_python_re_on_random_patterns(pattern, text):

@@ -128,7 +128,7 @@ def test_row_and_data_of_other_plans_agree(case):
     assert (int(row["now"]), int(row["after"]), row["cpu"]) == (len(POOL), after, cpu_text(plan.rooms))
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(2))
 def test_large_estimated_plan_fits_a_screen(shrink, view, seed):
     plan = large_plan(shrink, seed)

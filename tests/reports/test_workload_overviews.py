@@ -48,7 +48,7 @@ def is_true_of(row, entry, report):
     return row.get("Effect") == "none" or row["Cause"] in (entry["cause"]["reason"], entry["cause"]["sharedReason"])
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", [*BARE, *LOSSES])
 @pytest.mark.parametrize("seed", range(4))
 def test_rows_total_and_json_agree(command, seed):

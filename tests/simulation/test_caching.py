@@ -60,7 +60,7 @@ def disable_shortcuts(monkeypatch):
     monkeypatch.setattr(PluginQueueingHints, "event_topics", PluginQueueingHints.registered_plugins)
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(6))
 def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, seed):
     def results():

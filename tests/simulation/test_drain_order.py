@@ -106,7 +106,6 @@ def random_budgeted_cluster(rng):
         yield {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
 
 
-@pytest.mark.campaign
 def test_skipping_the_requests_to_a_used_up_pdb_changes_no_eviction(monkeypatch, sample_size):
     def evictions(seed):
         session = Session(objects(random_budgeted_cluster(random.Random(seed))), CONFIGURATION)

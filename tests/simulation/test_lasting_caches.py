@@ -2,8 +2,6 @@
 
 from contextlib import nullcontext
 
-import pytest
-
 from kschedctl.scheduler.cache import state
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.order import EventOrder
@@ -45,7 +43,6 @@ def after_move(seed):
     return placements(result), result.session.cluster.nodes.names
 
 
-@pytest.mark.campaign
 def test_restarts_place_pods_as_with_new_extensions(sample_size, monkeypatch):
     seeds = range(sample_size(60, at_least=5))
     with_shortcut = list(map(after_restarts, seeds))
@@ -54,7 +51,6 @@ def test_restarts_place_pods_as_with_new_extensions(sample_size, monkeypatch):
     assert list(map(after_restarts, seeds)) == with_shortcut
 
 
-@pytest.mark.campaign
 def test_move_places_pods_as_with_a_new_node_table(sample_size, monkeypatch):
     seeds = range(sample_size(60, at_least=8))
     with_shortcut = list(map(after_move, seeds))

@@ -60,7 +60,7 @@ def test_kubectl_and_jq_output_is_read_item_by_item(indent, newline):
     assert [json.loads(bytes(raw)) for raw in envelope.items] == ITEMS
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_streaming_and_general_readers_agree_on_corrupt_lists(seed, tmp_path, monkeypatch):
     rng = random.Random(seed)

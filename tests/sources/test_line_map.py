@@ -96,7 +96,6 @@ def paths_of(data: object, path: tuple[str | int, ...] = ()) -> list[tuple[str |
     return [path, *(p for key, value in entries for p in paths_of(value, (*path, key)))]
 
 
-@pytest.mark.campaign
 @given(DATA)
 def test_indented_json_has_a_line_for_every_field(data):
     """In indented JSON, every field starts its own line, in order."""
@@ -105,7 +104,6 @@ def test_indented_json_has_a_line_for_every_field(data):
     assert result == sorted(set(result))
 
 
-@pytest.mark.campaign
 @given(DATA)
 def test_json_and_yaml_parsers_give_same_line_numbers(data):
     text = json.dumps(data, indent=1).encode()

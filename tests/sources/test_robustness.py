@@ -3,7 +3,6 @@
 import gzip
 import io
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -33,7 +32,6 @@ def damaged(draw: st.DrawFn) -> bytes:
     return bytes(text)
 
 
-@pytest.mark.campaign
 @examples(300)
 @given(damaged() | st.binary(max_size=50))
 def test_corrupt_input_loads_or_fails_with_source_location(content):

@@ -130,7 +130,6 @@ def test_conformance_clusters_round_trip(category):
         assert in_order(load(["s.json.gz"]).objects) == in_order(list(objects)), case.scenario.name
 
 
-@pytest.mark.campaign
 @pytest.mark.parametrize("category", [c for c in CATEGORIES if c != "native"])
 def test_dropping_unused_fields_keeps_scheduling_decisions(category, sample_size):
     for case in some_cases(category, sample_size(12)):

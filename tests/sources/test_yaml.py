@@ -162,13 +162,11 @@ QuotingDumper.add_representer(
 )
 
 
-@pytest.mark.campaign
 @given(st.dictionaries(KEYS, JSON_DATA, min_size=1, max_size=5))
 def test_yaml_dumped_by_pyyaml_round_trips(data):
     assert read_one(yaml.dump(data, Dumper=QuotingDumper, allow_unicode=True)) == data
 
 
-@pytest.mark.campaign
 @given(st.dictionaries(KEYS, JSON_DATA, min_size=1, max_size=5))
 def test_json_parses_as_yaml(data):
     assert read_one(json.dumps(data, ensure_ascii=False)) == data

@@ -148,7 +148,7 @@ def assert_same_documents(text):
     return all(listed.layout for listed in documents)
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_streaming_and_general_readers_agree_on_corrupt_lists(seed):
     rng = random.Random(seed)

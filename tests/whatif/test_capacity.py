@@ -130,7 +130,7 @@ def brute_force(cluster: Sequence[Data], asked: Data) -> Counter[str]:
         placed[decision.selected_node] += 1
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(100))
 def test_capacity_matches_scheduling_pods_one_by_one(seed):
     choose = random.Random(seed)
@@ -144,7 +144,7 @@ def test_capacity_matches_scheduling_pods_one_by_one(seed):
     assert result.fill_result.blocking_supply == 0
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60))
 def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
     """Some nodes fit hundreds of pods. Once the others are full, few pods are scheduled individually."""

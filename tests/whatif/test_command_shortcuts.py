@@ -109,7 +109,7 @@ def test_overview_with_estimates_for_pools_has_the_same_growth(seed):
     assert [pool.pool for pool in rough.ranked_pools] == [pool.pool for pool in exact.ranked_pools]
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 def test_model_proposes_the_type_that_simulating_all_would_choose(seed, monkeypatch):
     rng = random.Random(seed)

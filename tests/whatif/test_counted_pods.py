@@ -72,7 +72,7 @@ def _ends(cluster, release, plan_parts, options, *, counts, changes=()):
     }, len(result.tasks)
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("sampling", Sampling)
 @pytest.mark.parametrize("seed", range(6))
@@ -87,7 +87,7 @@ def test_counting_surplus_pods_gives_the_same_result_as_creating_them(monkeypatc
     assert fewer < all_made - REPLICAS / 2
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("effects", EffectsModel)
 @pytest.mark.parametrize("seed", range(4))
 def test_counting_scaled_up_pods_gives_the_same_result_as_creating_them(monkeypatch, effects, seed):

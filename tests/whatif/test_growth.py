@@ -194,7 +194,6 @@ def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, pe
     assert percent - 10 <= growth["percent"] <= percent < growth["limit"]["percent"]
 
 
-@pytest.mark.campaign
 def test_commands_agree_on_growth(sample_size):
     percentages = set()
     for seed in range(sample_size(30, at_least=4)):

@@ -59,7 +59,7 @@ def follow(session: Session, decision: Decision) -> None:
         assert place_pod(decision) is None
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("options", [SchedulingOptions(), SchedulingOptions(every_failure=True)])
 def test_unpickled_session_makes_the_same_decisions(seed, options):

@@ -153,7 +153,6 @@ def evicted(victims):
     return [v for victim in victims for v in (victim, *evicted(victim.victims))]
 
 
-@pytest.mark.campaign
 @examples(150, suppress_health_check=[HealthCheck.filter_too_much])
 @given(full_clusters(), st.sampled_from(("1", "2", "3")))
 def test_every_cascade_terminates_and_leaves_the_cluster_unchanged(objects, cpu):

@@ -54,7 +54,7 @@ def test_all_orders_give_the_same_verdict(options, build, seed):
     assert len({Case(command, build(seed)).report()["verdict"] for command in commands}) == 1
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_unchanged_cluster_passes_with_its_own_baseline(seed):
     """Without the baseline, the stuck workload decides the verdict early, which saves orders."""

@@ -140,7 +140,7 @@ def check(cluster: ClusterState) -> None:
     assert [sorted(listed) for listed in rebuilt.pods] == [sorted(listed) for listed in cluster.usage.pods]
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(25))
 def test_simulator_matches_a_naive_scheduling_loop(seed: int) -> None:
     play(seed)

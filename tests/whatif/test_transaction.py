@@ -155,7 +155,7 @@ def test_pod_with_node_name_bypasses_the_scheduler() -> None:
         assert trial.place(pod("lost", "n9")).message == "NodeNotFound: node n9 is not in the cluster"
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_placements_and_victims_match_a_simulation(seed: int) -> None:
     """Sequential placement with preemption selects the same nodes and the same victims."""
@@ -457,7 +457,6 @@ def loaded(seed: int) -> Session:
     return session([made(data) for data in random_objects(random.Random(seed), 5)], score_single=False)
 
 
-@pytest.mark.campaign
 @examples(60)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps: list[tuple[str, int]]) -> None:
@@ -467,7 +466,6 @@ def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps:
     assert cluster_state(asked) == before
 
 
-@pytest.mark.campaign
 @examples(40)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:

@@ -39,7 +39,6 @@ def test_pending_pod_reasons_match_explain(data, every):
     )
 
 
-@pytest.mark.campaign
 def test_summary_of_random_pods_equals_the_reasons_of_every_node(sample_size):
     reused_count = summarized_count = 0
     for seed in range(sample_size(12)):

@@ -2,7 +2,6 @@
 
 import hypothesis.strategies as st
 import numpy as np
-import pytest
 from hypothesis import given
 
 from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
@@ -46,7 +45,6 @@ def read(rows, at):
 STEPS = st.lists(st.tuples(st.integers(0, NODES - 1), st.integers(0, PODS - 1)), max_size=10)
 
 
-@pytest.mark.campaign
 @given(STEPS)
 def test_hypothetical_node_matches_real_cluster_after_same_changes(steps):
     """Each step removes the pod from the row if it is there, and adds it otherwise."""

@@ -36,7 +36,7 @@ def add_pod(loaded_session: Session, rng: random.Random, name: str, size: int) -
     loaded_session.cluster.assume(enter(loaded_session, data).id, rng.randrange(loaded_session.cluster.nodes.count))
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize(("few", "kept"), [(8, 128), (1, 128), (8, 0), (0, 128)])
 @pytest.mark.parametrize("seed", range(3))
 def test_incremental_pod_counts_match_a_full_recount(

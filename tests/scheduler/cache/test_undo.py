@@ -71,7 +71,6 @@ def apply(cluster, steps):
             cluster.advance_start(pod_id)
 
 
-@pytest.mark.campaign
 @examples(150)
 @given(before=STEPS, after=STEPS)
 def test_undo_restores_usage_ports_and_nominations(before, after):
@@ -84,7 +83,6 @@ def test_undo_restores_usage_ports_and_nominations(before, after):
     assert columns(cluster) == expected
 
 
-@pytest.mark.campaign
 @examples(75)
 @given(steps=STEPS)
 def test_node_usage_equals_the_sum_over_its_pods_after_any_changes(steps):
@@ -101,7 +99,6 @@ def test_node_usage_equals_the_sum_over_its_pods_after_any_changes(steps):
         assert cluster.usage.pod_count[row] == len(listed)
 
 
-@pytest.mark.campaign
 @examples(75)
 @given(steps=STEPS)
 def test_replaying_the_change_log_gives_current_pod_counts(steps):

@@ -56,7 +56,7 @@ def varied(rng: random.Random, objects: Sequence[TopLevel], round_: int) -> list
     return [*kept, *(made(data) for data in more)]
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(15))
 def test_session_with_inherited_caches_decides_like_a_fresh_one(seed: int) -> None:
     rng = random.Random(seed)

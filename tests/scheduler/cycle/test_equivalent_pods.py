@@ -168,7 +168,7 @@ def test_cached_decisions_match_full_cycles_with_tiny_cache_limits(seed: int, mo
     play(seed, ALL_NODES)
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(60, 70))
 def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     play(seed, replace(ALL_NODES, sampling=Sampling.UPSTREAM))
@@ -198,7 +198,7 @@ def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pyte
     assert len(used - {None}) == 12
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(8))
 def test_daemon_set_pods_share_cached_results_across_their_nodes(seed):
     rng = random.Random(seed)

@@ -153,7 +153,6 @@ def play(seed):
     return twins.outcomes
 
 
-@pytest.mark.campaign
 @pytest.mark.parametrize("first_seed", [0, 1000])
 def test_shortcut_and_plugins_decide_alike(first_seed, sample_size, monkeypatch):
     select = OrdinaryPods.select

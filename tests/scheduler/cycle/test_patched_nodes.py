@@ -310,7 +310,6 @@ HOW: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.campaign
 @pytest.mark.parametrize("how", HOW)
 @examples(20)
 @given(seed=st.integers(0, 30), steps=STEPS)

@@ -94,7 +94,7 @@ def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> Non
     play(seed, SAMPLED, config=config, nodes=130, steps=25)
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_default_spread_constraints(seed: int) -> None:
     play(seed, ALL_NODES, config=profile("PodTopologySpread", LIST_DEFAULTS))
@@ -135,7 +135,6 @@ WORLDS: tuple[Callable[[int, bool], Counter[str]], ...] = (
 """In order: 10 nodes, 25 nodes, node sampling, listed default constraints, and full nodes with preemption."""
 
 
-@pytest.mark.campaign
 def test_cached_decisions_match_across_many_random_histories(
     request: pytest.FixtureRequest, sample_size: Callable[[int], int]
 ) -> None:

@@ -65,7 +65,6 @@ def holders(draw: st.DrawFn) -> list[ResourceClaim]:
     return [allocated(f"used{i}", (n, f"{n}-d{k}")) for i, (n, k) in enumerate(held)]
 
 
-@pytest.mark.campaign
 @given(slices(), holders(), st.integers(1, 2))
 def test_allocation_cached_across_nodes_equals_per_node_allocation(
     offered: list[ResourceSlice], used: list[ResourceClaim], count: int
@@ -77,7 +76,6 @@ def test_allocation_cached_across_nodes_equals_per_node_allocation(
         assert allocation_summary(together.allocator, node(name), wanted) == alone
 
 
-@pytest.mark.campaign
 @given(slices(), st.lists(st.sampled_from(["take", "undo"]), max_size=12))
 def test_undo_restores_allocation_results(offered: list[ResourceSlice], steps: list[str]) -> None:
     book = ledger(*offered)

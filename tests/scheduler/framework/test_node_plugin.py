@@ -76,7 +76,6 @@ amounts = st.sampled_from(["500m", "1", "2", "4"])
 running = st.lists(st.tuples(st.integers(0, 3), amounts, st.integers(-2, 2)), max_size=8)
 
 
-@pytest.mark.campaign
 @given(sizes=st.lists(amounts, min_size=1, max_size=4), pods=running, cpu=amounts)
 def test_per_node_and_vectorized_plugins_make_the_same_decision(sizes, pods, cpu):
     nodes = [node(f"n{i}", cpu=size) for i, size in enumerate(sizes)]

@@ -118,7 +118,6 @@ def test_normalization_truncates_after_float_division():
     assert column(decision, NAME) == {"a": 28, "b": 100, "c": 0, "d": 0}
 
 
-@pytest.mark.campaign
 @given(st.integers(1, 100), st.integers(0, 100))
 def test_normalization_matches_float64_arithmetic(top, share):
     share = min(share, top)

@@ -97,7 +97,7 @@ def random_story(seed):
     return script
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(12))
 def test_cached_hints_give_the_same_run_with_fewer_evaluations(seed, monkeypatch):
     asked = count()

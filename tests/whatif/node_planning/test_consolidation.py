@@ -129,7 +129,7 @@ def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, pric
             assert not drain(left, OPTIONS, [name]).succeeds
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_walks_that_skip_nodes_leave_none_that_could_be_removed(seed, monkeypatch):
     # These nodes come first in every order, and their pods fit nowhere else.
@@ -146,7 +146,7 @@ def test_walks_that_skip_nodes_leave_none_that_could_be_removed(seed, monkeypatc
     assert {reason.code for reason in result.keep_reasons.values()} == {KeepReasonCode.NO_CAPACITY}
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(2))
 def test_savings_match_an_exhaustive_search_over_six_nodes(seed):
     """Compare with every subset of six nodes, each drained from scratch."""

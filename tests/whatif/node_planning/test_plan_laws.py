@@ -49,7 +49,7 @@ def test_larger_nodes_with_more_room_after_a_loss_are_accepted(seed):
     assert move("large:3", [*others, *apps, *batch], SAFE_PLAN, nodes=members).report()["possible"]
 
 
-@pytest.mark.campaign
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(len(BEYOND_HELP)))
 @pytest.mark.parametrize(
     "options", ["--grow 80%", "--shrink", "--replace-pool general", "--replace-pool general --grow 50%"]

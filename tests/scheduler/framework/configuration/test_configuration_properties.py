@@ -1,6 +1,5 @@
 """A profile with arbitrary plugin sets is either rejected or resolved to a consistent result."""
 
-import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
@@ -47,7 +46,6 @@ def accepted(profile: Data) -> SchedulerConfiguration:
         raise
 
 
-@pytest.mark.campaign
 @given(PROFILES)
 def test_every_extension_point_has_unique_plugins_that_implement_it(profile: Data) -> None:
     loaded = accepted(profile).profiles[0]
@@ -69,7 +67,6 @@ def test_disabled_plugin_runs_only_if_explicitly_enabled_again(profile: Data) ->
         assert not left if "*" in disabled else not left & disabled
 
 
-@pytest.mark.campaign
 @given(PROFILES)
 def test_effective_config_of_random_profiles_round_trips(profile: Data) -> None:
     config = accepted(profile)
