@@ -10,6 +10,7 @@ from tests.support import karpenter as k
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import INSTANCE_TYPE
+from tests.support.cases import patched
 
 STRICT = "--autoscale --strict-caveats -c c.json"
 WEB = s.deployment("web", 1, m.pod_spec(1500, nodeSelector={"pool": "general"}))
@@ -185,3 +186,53 @@ def test_record_says_why_an_unknown_instance_type_does_not_fit(ask, recorded, st
     cause = report["pending"][0]["cause"]
     assert step in cause["nextStep"]
     assert f"no instance type has {INSTANCE_TYPE}" not in cause["text"]
+
+
+def with_spec(objects, app, **fields):
+    """Set some fields in the pods and pod templates of an application."""
+    objects = json.loads(json.dumps(objects))
+    for obj in objects:
+        pod = obj.get("spec", {}).get("template", obj)
+        if pod["metadata"].get("labels", {}).get("app") == app:
+            pod["spec"] |= fields
+    return objects
+
+
+def listening(cpu, port):
+    return [m.pod_spec(cpu)["containers"][0] | {"ports": [{"containerPort": port, "hostPort": port}]}]
+
+
+@pytest.mark.parametrize("autoscaler", [karpenter, cluster_autoscaler])
+@pytest.mark.parametrize(("agent_port", "verdict"), [(80, "no"), (81, "yes")])
+def test_next_node_does_not_help_if_a_daemon_set_holds_the_host_port(ask, autoscaler, agent_port, verdict):
+    cluster = with_spec(autoscaler(machine("new", 4000, 6), RIVAL), "web", containers=listening(1500, 80))
+    cluster = with_spec(cluster, "agent", containers=listening(600, agent_port))
+
+    _, report = ask(f"simulate {STRICT} --no-fixes", c=cluster)
+
+    assert report["verdict"] == verdict
+    if verdict == "no":
+        assert ("agent", "/spec/template/spec/containers/0/ports/0/hostPort") in fields(report)
+
+
+def group_with(*objects, **labels):
+    return [*BASE, in_group(machine("old", 4000, 600, labels=labels)), running_status(), *objects]
+
+
+SECOND_AUTOSCALER = patched(ca.deployment(), metadata={"name": "second"})
+FEATURES = {
+    "one autoscaler": (group_with(ca.deployment()), False),
+    "two autoscalers": (group_with(ca.deployment(), SECOND_AUTOSCALER), True),
+    "price expander": (group_with(ca.deployment("--expander=price")), True),
+    "minimum size that is met": (group_with(ca.deployment("--enforce-node-group-min-size")), False),
+    "compute class": (group_with(**{"cloud.google.com/compute-class": "fast"}), True),
+    "provisioned pool": (group_with(**{"cloud.google.com/gke-nodepool": "nap-e2"}), True),
+}
+
+
+@pytest.mark.parametrize(("cluster", "is_uncertain"), FEATURES.values(), ids=FEATURES)
+def test_scale_up_is_uncertain_with_a_feature_that_is_not_simulated(ask, cluster, is_uncertain):
+    _, report = ask("simulate -c c.json --autoscale --no-fixes", c=cluster)
+
+    doubts = {finding["code"] for finding in report["findings"] if finding["weight"] == "unknown"}
+    assert (report["verdict"], doubts) == (("unknown", {"autoscaler-not-modeled"}) if is_uncertain else ("yes", set()))

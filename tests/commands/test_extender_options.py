@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.support import moving_clusters as moving
 from tests.support.builders import node, pod
 from tests.support.extender_server import Server
 from tests.support.extenders import extender, names, with_extenders
@@ -139,3 +140,15 @@ def test_equal_extender_scores_are_a_random_tie(explain, server):
     }
     answer = json.loads(explain("--allow-extenders", "-o", "json", "--kubernetes-version", "1.36").out)
     assert (answer["ties"]["nodes"], answer["ties"]["chance"]) == (["n1", "n3"], 0.5)
+
+
+@pytest.mark.parametrize("is_rolling", [True, False])
+def test_rollout_is_a_doubt_since_extenders_keep_it_from_finishing_first(ask, server, is_rolling):
+    server.answers["filter"] = names("c1")
+    engine = moving.rolling("engine", 2, ["a1"], ["b1", "a1"]) if is_rolling else moving.deployment("engine", ["a1"])
+    files = {"c": [*moving.NODES, *engine], "web": [moving.web(1)], "scheduler": with_extenders(extender(server.url))}
+
+    _, report = ask("gate web.json -c c.json --scheduler-config scheduler.json --allow-extenders", **files)
+
+    assert report["verdict"] == ("unknown" if is_rolling else "yes")
+    assert ("under-way" in {finding["code"] for finding in report["findings"]}) == is_rolling

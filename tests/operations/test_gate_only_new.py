@@ -7,6 +7,8 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import cron_job, labeled, patched, web
 from tests.support.check_clusters import app, running
+from tests.support.input_files import write_files
+from tests.support.own_formats import scenario
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -367,3 +369,17 @@ def test_worse_loss_has_the_figures_of_both_sides(compared):
         3300,
         3400,
     ]
+
+
+@pytest.mark.parametrize(("cpu_before", "own_doubts"), [(1700, set()), (500, {"order-dependent"})])
+def test_drain_that_depends_on_timing_counts_only_if_it_did_not_before(compared, cpu_before, own_doubts):
+    """If the small pod moves first, it takes the only node that has enough free cpu for the large one."""
+    on_b1 = {"nodeSelector": {m.HOSTNAME: "b1"}}
+    drained = [*app("large", "a1", cpu=2000), *app("small", "a1", cpu=1000)]
+    others = [*app("cache", "b1", cpu=cpu_before, pod=on_b1, **NO_SURGE), *app("api", "c1", cpu=2800)]
+    write_files(scenario=scenario({"drainable": "a1"}))
+
+    cluster = [*NODES, m.node("c1", "c"), *drained, *others]
+    result = compared("scenario.json", cluster, [deployment("cache", 1, 1800, **on_b1)])
+
+    assert (doubts(result), result.exit_code) == (own_doubts, 2 if own_doubts else 0)

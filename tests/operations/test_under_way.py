@@ -127,6 +127,15 @@ def assert_answer(report, expected):
         assert (report["verdict"], named_by("under-way", report)) == ("unknown", [expected])
 
 
+@pytest.mark.parametrize("deciding", ["archive", "export", "report"])
+def test_doubt_names_only_the_operation_that_decides(deciding):
+    tiny = {"template": {"spec": spec(1) | {"restartPolicy": "Never"}}}
+    others = [name for name in ("archive", "export", "report") if name != deciding]
+    jobs = [obj for name in others for obj in job(name, hosts(1), age=1, **tiny)]
+
+    assert_answer(ask("gate", [*WEB, *jobs, *job(deciding, hosts(6), age=1)], [web(5)]), deciding)
+
+
 @pytest.mark.parametrize(("neighbors", "replicas", "expected"), RELEASES.values(), ids=RELEASES)
 def test_release(neighbors, replicas, expected):
     assert_answer(ask("gate", [*WEB, *neighbors], [web(replicas)]), expected)

@@ -148,6 +148,17 @@ def sysctl(name):
     return {"sysctls": [{"name": name, "value": "1"}]}
 
 
+def next_to_tuned_revision(kind, *revisions, **status):
+    """Ask for an unsafe sysctl that another workload's template has too. Its pods are ready, and of some revisions."""
+    context = sysctl("net.core.somaxconn")
+    owner = s.observed(m.workload(kind, "proxy", m.pod_spec(100, securityContext=context)), **status)
+    pods = [
+        labeled(s.pod(f"proxy-{index}", owner, node), {"controller-revision-hash": revision})
+        for index, (node, revision) in enumerate(zip(("a1", "b1"), revisions, strict=False))
+    ]
+    return Case("explain", [A1, B1, owner, *pods], [web(securityContext=context)])
+
+
 def next_to_tuned_pod(pool, *, ready=True):
     """Put a pod with an unsafe sysctl on a node of `pool`, while another one runs in the pool `tuned`."""
     context = sysctl("net.core.somaxconn")
@@ -170,6 +181,11 @@ CASES["kubelet-support"] = {
     "runs in the pool": (NOTHING, next_to_tuned_pod("tuned")),
     "runs in another pool": (UNKNOWN, next_to_tuned_pod("general")),
     "not ready in the pool": (UNKNOWN, next_to_tuned_pod("tuned", ready=False)),
+    "latest revision runs": (NOTHING, next_to_tuned_revision("StatefulSet", "new", updateRevision="new")),
+    "only an old revision runs": (UNKNOWN, next_to_tuned_revision("StatefulSet", "old", updateRevision="new")),
+    "whole DaemonSet runs": (NOTHING, next_to_tuned_revision("DaemonSet", "a", "a", desiredNumberScheduled=2)),
+    "DaemonSet lacks a pod": (UNKNOWN, next_to_tuned_revision("DaemonSet", "a", desiredNumberScheduled=2)),
+    "DaemonSet has two revisions": (UNKNOWN, next_to_tuned_revision("DaemonSet", "a", "b", desiredNumberScheduled=2)),
     "AppArmor": (UNKNOWN, secured(appArmorProfile={"type": "RuntimeDefault"})),
     "no AppArmor": (NOTHING, secured(appArmorProfile={"type": "Unconfined"})),
     "local seccomp": (UNKNOWN, secured(seccompProfile={"type": "Localhost", "localhostProfile": "a.json"})),
