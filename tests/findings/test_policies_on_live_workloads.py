@@ -209,9 +209,19 @@ def test_deploy_tool_adds_its_metadata(comment, is_managed, expected):
     assert weights("gate", "-f", "m.yaml") == expected
 
 
-@pytest.mark.parametrize(("kind", "expected"), [("ResourceQuota", {"unknown"}), ("NetworkPolicy", set())])
-def test_policy_engine_may_generate_a_quota(kind, expected):
+@pytest.mark.parametrize(
+    ("generate", "expected"),
+    [
+        ({"kind": "ResourceQuota"}, {"unknown"}),
+        ({"cloneList": {"kinds": ["v1/Secret", "v1/LimitRange"]}}, {"unknown"}),
+        ({"foreach": [{"list": "request.object.spec.teams", "kind": "ResourceQuota"}]}, {"unknown"}),
+        ({"kind": "NetworkPolicy"}, set()),
+        ({"kind": "ConfigMap", "data": {"data": {"help": "Ask us for a ResourceQuota"}}}, set()),
+    ],
+    ids=["quota", "copied", "in a loop", "other kind", "only mentioned"],
+)
+def test_policy_engine_may_generate_a_quota(generate, expected):
     store([], "dump")
-    rule = m.manifest("kyverno.io/v1", "ClusterPolicy", "p", spec={"rules": [{"generate": {"kind": kind}}]})
+    rule = m.manifest("kyverno.io/v1", "ClusterPolicy", "p", spec={"rules": [{"generate": generate}]})
     write_list("m.json", [rule, m.deployment("web", 1, SPEC)])
     assert weights("gate", "-f", "m.json", code="mutation-unknown") == expected

@@ -78,8 +78,7 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
         spec = manifest["spec"]
         key = row and row.mutation_key
         mutates = key and any(rule[key].value for rule in (spec, *spec["rules"].items))
-        generators = repr([rule[row.generation_key].value for rule in spec["rules"].items]) if row else ""
-        limits = [kind for kind in ("ResourceQuota", "LimitRange") if f"{kind}'" in generators]
+        limits = _generated_limits(spec, row.generation_key) if row else []
         changed = (obj for obj in release.skipped_objects if not obj.is_unchanged)
         if row and (mutates or limits) and any(obj.place == document.place for obj in changed):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
@@ -97,6 +96,20 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
                 place=place,
                 next_step=f"{step}, and run this again",
             )
+
+
+def _generated_limits(spec: Field, generation_key: str) -> list[str]:
+    """Return the kinds that restrict pods, if a rule creates them. A rule may write one as `v1/LimitRange`."""
+    names = [name for rule in spec["rules"].items for name in _named_kinds(rule[generation_key])]
+    return [kind for kind in ("ResourceQuota", "LimitRange") if any(name.endswith(kind) for name in names)]
+
+
+def _named_kinds(field: Field) -> Iterator[str]:
+    """Yield the kinds that a field names at any depth, because a rule can loop, or copy a list of kinds."""
+    yield field["kind"].text
+    yield from field["kinds"].strings
+    for child in (*field.items, *(field[key] for key in field.mapping)):
+        yield from _named_kinds(child)
 
 
 @runs_on(CreatedPods)
