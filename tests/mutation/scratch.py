@@ -74,16 +74,15 @@ def _write(path: Path, source: str) -> None:
         bytecode.unlink()
 
 
-def run_tests(copy: Path, *options: str, **job) -> dict[str, dict]:
-    """Run a `plugin.Job`, and return the results by test id, in order."""
+def run_tests(copy: Path, *options: str, **job) -> dict[str, bool]:
+    """Run a `plugin.Job`, and return whether each test failed, by its id."""
     path = copy.parent / "job.json"
     path.write_text(json.dumps(job))
-    modules = dict.fromkeys(test.partition("::")[0] for test in job.get("only", ()))
     variables = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "KUBE"))}
     # A fault may drop the option that points to a test's own server, so there must be no cluster to fall back on.
     variables["HOME"] = str(copy.parent)
     command = [copy / ".venv/bin/python", "-m", "pytest", "-q", "--tb=line", "-p", "tests.mutation.plugin"]
-    command += [f"--job={path}", f"--basetemp={copy.parent / 'tmp'}", *options, *modules]
+    command += [f"--job={path}", f"--basetemp={copy.parent / 'tmp'}", *options]
     with (copy.parent / "pytest.log").open("a") as log:
         subprocess.run(command, cwd=copy, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
-    return json.loads(path.read_text()).get("results", {CRASH: {"failed": True}})
+    return json.loads(path.read_text()).get("has_failed", {CRASH: True})

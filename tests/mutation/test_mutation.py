@@ -4,9 +4,10 @@ import ast
 
 import pytest
 
-from tests.mutation import __main__ as campaign
-from tests.mutation.faults import faults_in
-from tests.mutation.line_map import LineMap, moved_lines
+from tests.mutation import search
+from tests.mutation.faults import Fault, faults_in
+from tests.mutation.scratch import CRASH
+from tests.mutation.unexecuted import unexecuted_lines
 
 SOURCE = """\
 LIMIT = 3
@@ -25,30 +26,46 @@ def test_each_fault_is_a_different_valid_program():
     assert len({fault.kind for fault in FAULTS}) == 11
 
 
-def test_line_outside_a_function_gets_all_tests_of_its_module():
-    tests = {
-        "x::long": {"seconds": 2, "lines": {"a.py": [3, 5, 6]}},
-        "y::short": {"seconds": 1, "lines": {"a.py": [3]}},
-    }
-    line_map = LineMap({"a.py": SOURCE}, tests)
-    by_line = {fault.line: line_map.tests_for(fault) for fault in FAULTS}
-    assert [by_line[line] for line in (1, 4, 5)] == [["y::short", "x::long"], [], ["x::long"]]
-    assert line_map.unexecuted("a.py") == [4]
+def test_unexecuted_statements_are_those_of_functions():
+    assert unexecuted_lines(SOURCE, {3, 5, 6}) == [4]
 
 
-def test_coverage_follows_moved_and_edited_lines():
-    assert moved_lines("a\nb", "new\na\nc\nd") == {1: range(2, 3), 2: range(3, 5)}
-
-
-@pytest.mark.parametrize(("tests", "expected"), [(["broken", "blind"], None), (["broken", "alert"], "alert")])
-def test_failure_without_the_fault_is_no_catch(tmp_path, monkeypatch, tests, expected):
+@pytest.fixture
+def search_with(tmp_path, monkeypatch):
+    """Return a function that searches for the faults `a` to `e`, with tests that are functions of the seeded ones."""
     file = tmp_path / "a.py"
-    file.write_text(SOURCE, "utf-8")
+    file.write_text("\n" * 5)
+    faults = [Fault("a.py", line, "letter", "", letter) for line, letter in enumerate("abcde", 1)]
 
-    def run_tests(*_, only):
-        failing = {"broken"} if file.read_text("utf-8") == SOURCE else {"broken", "alert"}
-        return {test: {"failed": test in failing} for test in only}
+    def run(tests):
+        def run_tests(*_, only=None, skip=()):
+            has_failed = {}
+            for test, fails in tests.items():
+                if test not in skip and only in (None, test) and not any(has_failed.values()):
+                    has_failed[test] = fails(set(file.read_text().split()))
+            return has_failed
 
-    monkeypatch.setattr(campaign, "run_tests", run_tests)
-    assert campaign.catching_test(tmp_path, FAULTS[0], tests) == expected
-    assert file.read_text("utf-8") == SOURCE
+        monkeypatch.setattr(search, "run_tests", run_tests)
+        fault_search = search.FaultSearch(faults, lambda *_: None)
+        fault_search.run(tmp_path, ["m.py"])
+        assert file.read_text() == "\n" * 5
+        return {fault.after: test for fault, test in fault_search.caught_by.items()}, fault_search.unexplained
+
+    return run
+
+
+def test_one_test_catches_each_of_its_faults(search_with):
+    tests = {"m.py::x": lambda faults: bool(faults & {"b", "e"}), "m.py::y": lambda faults: "c" in faults}
+    assert search_with(tests) == ({"b": "m.py::x", "e": "m.py::x", "c": "m.py::y"}, [])
+
+
+@pytest.mark.parametrize("fails", [lambda _: True, lambda faults: faults >= {"a", "e"}], ids=["broken", "two faults"])
+def test_failure_that_no_single_fault_causes_is_no_catch(search_with, fails):
+    tests = {"m.py::x": fails, "m.py::y": lambda faults: "c" in faults}
+    assert search_with(tests) == ({"c": "m.py::y"}, ["m.py::x"])
+
+
+def test_crash_of_pytest_is_a_catch_only_if_a_fault_causes_it(search_with):
+    assert search_with({CRASH: lambda faults: "d" in faults}) == ({"d": CRASH}, [])
+    with pytest.raises(RuntimeError, match="no single fault"):
+        search_with({CRASH: lambda _: True})
