@@ -23,7 +23,6 @@ from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.overview.model import PoolNodeLoss
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.growth.pools import MeasuredPool
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import LossJudge
@@ -156,7 +155,7 @@ class PoolLosses:
             WorkloadKey.parse(name): blocked_by_caveat(caveat).reason
             for replacements in losses.parts()
             for caveat in self._cluster.caveats(replacements)
-            if caveat.blocks and caveat.stage == Stage.START
+            if caveat.blocks and caveat.stage == "start"
             for name in caveat.workloads
         }
         by_node: dict[str, dict[WorkloadKey, BlockedWorkload]] = {}
