@@ -2,7 +2,6 @@
 
 import re
 import shlex
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -15,7 +14,7 @@ PAGE = (ROOT / "docs/guides/scheduling-decisions.md").read_text(encoding="utf-8"
 RECIPES = re.findall(r"^kschedctl (.*) > report.json\njq (.*) report.json\n# (.*)$", PAGE, re.MULTILINE)
 EXAMPLES = PAGE.split("\n$ kschedctl ")[1:]
 
-pytestmark = pytest.mark.skipif(shutil.which("jq") is None, reason="needs jq")
+pytestmark = pytest.mark.needs("jq")
 
 
 @pytest.fixture(autouse=True)
