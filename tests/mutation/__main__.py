@@ -16,7 +16,9 @@ _MODULES_PER_RUN = 20
 
 
 def run_default_tests(search: FaultSearch, copies: list[Path]) -> None:
-    modules = sorted(path.relative_to(copies[0]).as_posix() for path in copies[0].glob("tests/**/test_*.py"))
+    paths = (path.relative_to(copies[0]).as_posix() for path in copies[0].glob("tests/**/test_*.py"))
+    # The end-to-end tests need a control plane, and pytest ignores them only if no argument names them.
+    modules = sorted(path for path in paths if not path.startswith("tests/e2e/"))
     # A bisection repeats its test, so the long tests of accuracy should meet few faults.
     modules.sort(key=lambda module: module.startswith("tests/accuracy/"))
     idle_copies = SimpleQueue()
