@@ -355,3 +355,20 @@ def test_host_namespace_that_pod_security_refuses_is_shown_and_removed():
 
     assert report["blocked"][0]["cause"]["settings"][0].get("value") != ""
     assert patched_fields(report["fixes"][0]) == ["hostPID"]
+
+
+@pytest.mark.parametrize(("name", "warning"), [("the only class", "its devices"), ("the only queue", "queue's quota")])
+def test_fix_with_the_only_object_of_a_kind_says_what_follows(name, warning):
+    cluster, workload, _ = CASES[name]
+
+    assert warning in Case("gate", cluster, [workload]).run().report["fixes"][0]["steps"][0]["consequence"]
+
+
+@pytest.mark.parametrize(("fields", "is_named"), [({}, True), ({"nodeSelector": {"disk": "ssd"}}, False)])
+def test_namespace_of_the_required_pods_is_named_only_if_affinity_is_the_cause(fields, is_named):
+    cluster, workload = beside_cache("billing")
+    workload["spec"]["template"]["spec"] |= fields
+
+    cause = Case("explain", cluster, [m.pod("solo", workload["spec"]["template"]["spec"])]).report()["cause"]
+
+    assert ("OtherNamespace" in [fact["code"] for fact in cause["facts"]]) is is_named

@@ -4,7 +4,9 @@ import pytest
 
 from kschedctl.advice.change_commands import commands_of_change
 from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.advice.kubectl import for_all_nodes, recreate
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.volumes.static_binding import retain_command
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.model import ClusterSummary
@@ -109,3 +111,10 @@ def test_new_node_comes_before_an_outage(command):
 def test_label_is_set_or_removed(value, argument):
     definitions = Definitions(ManifestSet(), Store(parsed(NODE)))
     assert commands_of_change(LabelNodes("a1", "tier", value), definitions) == [f"kubectl label nodes a1 {argument}"]
+
+
+@pytest.mark.parametrize("kind", ["PersistentVolume", "PersistentVolumeClaim", "StatefulSet"])
+def test_only_a_pv_is_set_to_retain_before_it_is_recreated(kind):
+    command = recreate(Reference(kind, "", "data"), [])
+
+    assert command.startswith(f"{retain_command('data')} && ") == (kind == "PersistentVolume")

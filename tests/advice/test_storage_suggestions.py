@@ -405,3 +405,17 @@ def test_terminating_pvc_is_recreated_only_if_no_running_pod_keeps_it(is_in_use)
     fixes = _suggested([node("n1"), _class(), claim, other], _mounting("data"))
 
     assert any("claim" in fix.kinds for fix in fixes) is not is_in_use
+
+
+@pytest.mark.parametrize(("existing_class", "is_recreated"), [("fast", True), ("other", False)])
+def test_pvc_of_an_ephemeral_volume_is_recreated_only_with_the_class_of_its_template(existing_class, is_recreated):
+    candidate = pod("new", volumes=[_ephemeral()])
+    candidate["metadata"]["uid"] = "u"
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": "new", "uid": "u", "controller": True}
+    claim = _claim("new-scratch", volume="gone", status={"phase": "Lost"}, metadata={"ownerReferences": [owner]})
+
+    fixes = _suggested([node("n1"), _class(existing_class), claim], candidate)
+
+    assert (
+        f"Recreate PVC new-scratch with StorageClass {existing_class}" in [fix.text for fix in fixes]
+    ) is is_recreated

@@ -117,3 +117,16 @@ def test_free_pv_on_no_node_is_exported_for_correction(rules):
     storage_class = m.manifest("storage.k8s.io/v1", "StorageClass", "disks") | settings
     report = result("explain", [*NODE, storage_class, CLAIM, volume], m.pod("app", m.pod_spec(100, volumes=DATA)))
     assert "kubectl get pv disk -o yaml > pv-disk.yaml" in json.dumps(report)
+
+
+@pytest.mark.parametrize(("is_full", "step"), [(True, "Free 600m cpu on a1"), (False, "Tolerate taint dedicated")])
+def test_step_for_the_node_of_a_local_volume_follows_its_obstacle(is_full, step):
+    term = {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["a1"]}]}
+    claim, volume, storage_class = bound_claim("a")
+    volume["spec"]["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+    neighbor = m.pod("neighbor", m.pod_spec(3600 if is_full else 100, nodeName="a1"))
+    cluster = [m.node("a1", tainted=not is_full), m.node("a2"), neighbor, claim, volume, storage_class]
+
+    cause = result("explain", cluster, m.pod("app", m.pod_spec(1000, volumes=DATA)))["cause"]
+
+    assert cause["nextStep"].startswith(step)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support import cli
 from tests.support.builders import node, pod
+from tests.support.manifests import manifest
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -113,3 +114,25 @@ def test_large_cluster_reports_that_feature_gate_may_change_result(monkeypatch):
     (note,) = surprises([_TAINTED], tolerant, "--kubernetes-version", "1.35")
     assert note.startswith("feature gate TaintTolerationComparisonOperators may change the result; the cluster")
     assert surprises([_TAINTED], pod("p")) == []
+
+
+@pytest.mark.parametrize(("version", "gates"), [("1.34", ["DRADeviceTaints"]), ("1.36", [])])
+def test_reports_dra_gate_only_if_it_is_off(version, gates):
+    """With the gate on, the taint keeps the pod off the only device."""
+    api = "resource.k8s.io/v1"
+    device = {"name": "gpu-0", "taints": [{"key": "broken", "effect": "NoSchedule"}]}
+    pool = {"name": "n1", "generation": 1, "resourceSliceCount": 1}
+    requests = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}}
+    objects = [
+        node("n1"),
+        manifest(api, "DeviceClass", "gpu", spec={}),
+        manifest(
+            api, "ResourceSlice", "n1", spec={"driver": "d", "nodeName": "n1", "pool": pool, "devices": [device]}
+        ),
+        manifest(api, "ResourceClaim", "gpu", "default", spec=requests),
+    ]
+    candidate = pod("new", resourceClaims=[{"name": "gpu", "resourceClaimName": "gpu"}])
+
+    notes = surprises(objects, candidate, "--kubernetes-version", version, "--no-fixes")
+
+    assert [note.split()[2] for note in notes if note.startswith("feature gate ")] == gates

@@ -98,3 +98,11 @@ def test_long_chart_names_keep_the_table_of_changes():
     first, second = rows[header + 1 : header + 3]
     assert first[0] != second[0]
     assert first[1:] == second[1:]
+
+
+@pytest.mark.parametrize(("event", "is_changed"), [("pre-install", True), ("test", False)])
+def test_new_hook_pod_is_a_change_only_if_the_release_runs_it(event, is_changed):
+    write_output("base.yaml", [web(1)])
+    write_output("head.yaml", [web(1), as_pod(helm_hook(event, "100m"))])
+    code, scenario = gate("-n", "shop", "--base", "base.yaml")
+    assert (code, changed_workloads(scenario)) == (0, {"shop/Pod/migrate"} if is_changed else set())
