@@ -62,7 +62,7 @@ COMMANDS_WITH_FIXES = [
     "check -c fixtures/check/cluster.yaml",
     f"capacity hpa/web -n shop {SHOP}",
     f"plan --grow shop=80% {PLANNING}",
-    f"plan --replace-pool general --catalogue fixtures/planning/catalogue.yaml {PLANNING}",
+    f"plan --replace-pool general=m6i.xlarge --orders 1 --catalogue fixtures/planning/catalogue.yaml {PLANNING}",
 ]
 PARTS_OF_A_SEARCH = {"setup": FixAdmission.__init__, "trial": trial_options, "proof": limited_by, "report": fix_report}
 
