@@ -771,6 +771,9 @@ MOVED: Final = {
     "reports.explain.written_event:written_by_scheduler": "scheduler.framework.recorded_message:recorded_scheduler_message",  # noqa: E501
     "sources.access:resource_of": "_compat.caveats",
     "sources.access:without": "_compat.caveats",
+    "simulation.api_state:AppliedWorkload": "simulation.run_state",
+    "simulation.api_state:DroppedFields": "simulation.run_state",
+    "simulation.api_state:WatchEvents": "simulation.run_state",
     "simulation.controllers.helm": "simulation.controllers.release",
     "simulation.controllers.helm:HelmController": "simulation.controllers.release:ReleaseController",
     "workloads.helm_hooks": "workloads.release",

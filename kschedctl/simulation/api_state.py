@@ -2,61 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from copy import copy
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
 import numpy as np
-from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Admitted, Refused
-from kschedctl.apiserver.state import AdmissionInputs
-from kschedctl.autoscaling.results import ScaleUp
-from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
-from kschedctl.errors import Place
-from kschedctl.objects.core import PodDisruptionBudgetStatus
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import Condition, TopLevel
-from kschedctl.objects.node import Node, NodeStatus
-from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.versions.feature_gates import FeatureGates
 from kschedctl.simulation.lingering_pods import Lingering, stand_in_for, stand_in_for_victim
-from kschedctl.simulation.modes import ReplicaMode, RolloutMode
-from kschedctl.simulation.node_tied_volumes import NodeTies, tied_to_users
-from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.node_tied_volumes import tied_to_users
 from kschedctl.simulation.pod_start import StartRule
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, resolve_storage_class, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, replacement_pod, running_pod
-from kschedctl.simulation.session import Session
+from kschedctl.simulation.run_state import RunState
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.simulation.store import Key, Store, pod_key
+from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import Deletion, FreedBy, PodOrigin, PreemptedPod, TrackedPod
-from kschedctl.simulation.volume_topology import ImmediateVolumes
-from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
+from kschedctl.workloads import WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
-from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.names import with_unused_name
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 from kschedctl.workloads.workload import key_of
-
-if TYPE_CHECKING:
-    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-    from kschedctl.objects.proposal import Proposal
-    from kschedctl.simulation.pool_move import PoolMove
-    from kschedctl.workloads.right_sizing import RightSizing
 
 TERMINATION_GRACE: Final = 300
 """How long after its grace period a pod may still exist."""
@@ -77,159 +57,13 @@ class ShutdownMode(Enum):
     """Gracefully, and the scheduler loop has already started the grace period."""
 
 
-class AppliedWorkload(Struct, frozen=True):
-    """An applied workload that its controller has not reconciled yet.
-
-    Attributes:
-        rollout: What happens to its existing pods.
-        before: The workload before it was applied, if it existed.
-        old: The pods that its rollout had to replace at that time.
-        rolls: Whether its template changed, so that a rollout starts.
-        scaled: Whether it was scaled after it was applied.
-        template: The template in the manifest. A paused Deployment is stored with that of its pods.
-    """
-
-    rollout: RolloutMode
-    before: Workload | None = None
-    old: tuple[Pod, ...] = ()
-    rolls: bool = False
-    scaled: bool = False
-    template: PodTemplateSpec | None = None
-
-
-class DroppedFields(Struct, frozen=True):
-    """What an object lost when a patch replaced its lists. If they `are_mergeable`, kubectl would keep them."""
-
-    key: WorkloadKey
-    names: list[str]
-    are_mergeable: bool
-    place: Place | None
-
-
-class WatchEvents(Struct):
-    """The writes that the scheduler has not seen yet.
-
-    Attributes:
-        objects: The previous versions of changed objects other than pods.
-        pods: The old version, the new version and, if the pod was pending, its record.
-        created: New pods, in order.
-        terminating: Gracefully deleted pods, with a grace period if it overrides their own.
-        bound: StatefulSet pods that were bound, which later ordinals may be waiting for.
-    """
-
-    objects: dict[tuple[type[TopLevel], Key], TopLevel | None] = field(default_factory=dict)
-    pods: list[tuple[Pod | None, Pod | None, PodRecord | None]] = field(default_factory=list)
-    created: list[TrackedPod] = field(default_factory=list)
-    terminating: dict[Key, tuple[Pod, int | None]] = field(default_factory=dict)
-    bound: list[TrackedPod] = field(default_factory=list)
-
-
-class ApiState(Store):
-    """The objects of a simulated cluster, and what has happened to its pods.
-
-    Attributes:
-        loaded: The objects before any change.
-        session: The scheduler and its cache. None until the simulation starts.
-        autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
-        snapshot_time: When the cluster was read, in seconds since 1970, if the input says.
-        admission_inputs: What admission knows. None in a scratch copy of the objects, which admits every write.
-        objections: The answers to the writes that admission refuses, or may. Those for new pods are with the pods.
-        order: Decides the races and random choices of controllers.
-        immediate_volumes: Chooses the zones of volumes that are provisioned without a pod.
-        scale_up: The nodes that autoscalers added, and why other pods got none.
-        watch: The writes that the scheduler has not seen yet.
-        tracked_pods: The pods to schedule, as an ordered set.
-        tracked_by_key: The task of each stored pod that has one.
-        uncreated_pods: Stored pods that admission, quota or their controller has not let through yet. The value tells
-            whether the spec comes from a pod that was admitted before.
-        outdated_pods: Pods that a rollout will replace. They are not recreated from their old template.
-        deployed: Applied workloads to reconcile.
-        release_steps: The steps of a release that have not started.
-        scaled_workloads: Scaled workloads to reconcile, as an ordered set.
-        replica_mode: The bound that autoscaled workloads are to be moved to.
-        ignored_scaling: Why requested replica counts were not simulated.
-        scaling_proposals: The edits that let a count apply, for the entries of `ignored_scaling` that have any.
-        changed_nodes: The previous versions of updated nodes whose DaemonSet pods need reconciling.
-        max_equivalent_pods: How many equivalent pods a workload creates at most. None means no limit.
-        extra_copies: How many more pods each workload wants beyond that limit.
-        evictions: The preempted pods, in order.
-        removed_pods: Pods that were scaled down or deleted with their workload.
-        failed_pods: The pods that were on a node when it failed.
-        lost_pods: Evicted pods that have no controller to replace them.
-        stopped_pods: The pods that were evicted or deleted, apart from those that are stuck terminating.
-        freed_by: Why their capacity counts as free, if a reason was given.
-        lingering: The pods of the input whose removal is tried in the cautious way. Forks have none.
-        stand_ins: Those of them that were removed and keep their capacity, by the key of the pod that holds it.
-        deleted_objects: The last versions of the other deleted objects, even if they were created again.
-        replaced_by_release: The keys among those that the deploy tool deletes in order to create them again.
-        notes: Remarks for the report.
-        documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
-        load_factors: By how much `Grow` changes have multiplied the load of autoscaled workloads.
-        grown: The workloads that they have scaled.
-        short_of_disks: The stores that they have scaled less or not at all, for lack of volumes.
-        set_aside: The pending pods that no new node helps, as `namespace/name`.
-        right_sizings: What each `RightSize` change has patched and skipped.
-        dropped_fields: What JSON merge patches removed without naming it.
-        maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
-        has_requested_evictions: Whether a change has evicted a pod, so that PDBs have a say.
-        bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
-        instance_types: The node types that a change can name, in addition to those that run.
-        terminating_at_drain: The pods that were already terminating when a change drained their nodes.
-        pool_moves: The replacements of node pools.
-        replacement_nodes: The nodes that they add. Forks know these too.
-        reported_pdb_statuses: The statuses in the input of the PDBs whose rule has changed since.
-        cordoned_nodes: The nodes that changes have cordoned or drained. Forks know these too.
-        template_daemon_pods: The DaemonSet pods of Cluster Autoscaler's templates, by group and zone. A search whose
-            trials change no DaemonSet, admission rule or template sets it, so that they are admitted only once.
-        later_phases: Each applies some more changes, once the cluster has settled.
-        never_ready: The workloads whose pods do not become ready, unless they already are.
-        real_node_statuses: The statuses of the nodes from which a plan has subtracted its headroom.
-    """
-
-    def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
-        super().__init__(objects, lazy_pods)
-        self.session: Session | None = None
-        self._configured_session: Session | None = None
-        self.autoscaling = AutoscalingSettings(LoadedCluster(()))
-        self.order = EventOrder()
-        self.replacement_nodes: frozenset[str] = frozenset()
-        self.reported_pdb_statuses: Mapping[str, PodDisruptionBudgetStatus] = {}
-        self.cordoned_nodes: frozenset[str] = frozenset()
-        self.instance_types: InstanceTypeFile | None = None
-        self.snapshot_time: float | None = None
-        self._gates: FeatureGates | None = None
-        self.admission_inputs: AdmissionInputs | None = None
-        self.uncreated_pods: dict[Key, bool] = {}
-        self.max_equivalent_pods: int | None = None
-        self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
-        self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
-        self.template_daemon_pods: dict[tuple[str, str], list[AdmittedPod]] | None = None
-        self.load_factors: dict[WorkloadKey, float] = {}
-        self.grown: frozenset[WorkloadKey] = frozenset()
-        self.short_of_disks: frozenset[WorkloadKey] = frozenset()
-        self.set_aside: frozenset[str] = frozenset()
-        self.right_sizings: tuple[RightSizing, ...] = ()
-        self.never_ready: frozenset[WorkloadKey] = frozenset()
-        self.loaded = self.snapshot()
-        self._node_ties = NodeTies(self.loaded)
-        self.immediate_volumes = ImmediateVolumes(self.loaded, self._node_ties)
-        self._reset_run_state()
+class ApiState(RunState):
+    """The writes to a simulated cluster, and what follows from them for pods and their claims."""
 
     @classmethod
     def of_cache(cls, cluster: ClusterState) -> ApiState:
         """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
         return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
-
-    def configure(self, session: Session, release: ManifestSet | None = None) -> None:
-        """Take the time, the feature gates and admission from a session. Writes need them before it starts."""
-        if self._configured_session is None:
-            self.lingering.update(session.autoscaling.loaded.lingering)
-        self._configured_session = session
-        looked_at = session.cluster.looked_at
-        self._gates = session.scheduler.configuration.gates
-        self.snapshot_time = None if looked_at is None else looked_at / 1e9
-        self.instance_types = session.autoscaling.instance_types
-        self.admission_inputs = self.admission_inputs or session.admission_inputs.with_release(release)
 
     def submit(self, request: AdmissionRequest) -> AdmissionResponse:
         """Pass a write through admission, and record any objection."""
@@ -249,76 +83,6 @@ class ApiState(Store):
             request = AdmissionRequest.pod_deletion(pod, self.workload_of(pod), sender)
             if not control.handles(request) or isinstance(self.submit(request), Refused):
                 return
-
-    def is_gate_enabled(self, name: str) -> bool:
-        """Return whether a feature gate is on."""
-        return self._gates is not None and self._gates.enabled(name)
-
-    def _reset_run_state(self) -> None:
-        self.watch = WatchEvents()
-        self.scale_up = ScaleUp()
-        self.tracked_pods: dict[TrackedPod, None] = {}
-        self.tracked_by_key: dict[Key, TrackedPod] = {}
-        self.outdated_pods: set[Key] = set()
-        self.deployed: dict[WorkloadKey, AppliedWorkload] = {}
-        self.release_steps: list[ReleaseStep] = []
-        self.scaled_workloads: dict[WorkloadKey, None] = {}
-        self.replica_mode = ReplicaMode.CURRENT
-        self.ignored_scaling: list[str] = []
-        self.scaling_proposals: dict[str, list[Proposal]] = {}
-        self.dropped_fields: list[DroppedFields] = []
-        self.changed_nodes: dict[str, Node] = {}
-        self.extra_copies: dict[WorkloadKey, int] = {}
-        self.evictions: list[PreemptedPod] = []
-        self.removed_pods: list[tuple[Pod, WorkloadKey]] = []
-        self.failed_pods: list[Pod] = []
-        self.lost_pods: list[Pod] = []
-        self.stopped_pods: dict[Key, Pod] = {}
-        self.freed_by: dict[Key, FreedBy] = {}
-        self.lingering: dict[Key, Lingering] = {}
-        self.stand_ins: dict[Key, Pod] = {}
-        self.deleted_objects: dict[WorkloadKey, TopLevel] = {}
-        self.replaced_by_release: set[WorkloadKey] = set()
-        self.notes: list[str] = []
-        self.objections: list[AdmissionResponse] = []
-        self.maybe_changed_workloads: list[WorkloadKey] = []
-        self.has_requested_evictions = False
-        self.bypassed_pdbs: dict[str, bool] = {}
-        self.terminating_at_drain: list[Pod] = []
-        self.pool_moves: list[PoolMove] = []
-        self.later_phases: list[Callable[[ApiState], None]] = []
-        self.real_node_statuses: dict[str, NodeStatus] = {}
-        self._deletions: dict[Key, Deletion] = {}
-        self._waiting_for_name: dict[Key, TrackedPod] = {}
-        self._new_pod_count = 0
-        self._committed_revision = -1
-
-    def forked(self) -> ApiState:
-        """Return a view of the same objects whose writes can be undone, with an empty history."""
-        assert self.session is not None
-        forked_state = copy(self)
-        forked_state._reset_run_state()
-        forked_state.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
-        forked_state.watch.terminating = dict(self.watch.terminating)
-        forked_state._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
-        forked_state.journal = self.session.cluster.journal
-        forked_state.uncreated_pods = dict(self.uncreated_pods)
-        return forked_state
-
-    @property
-    def original(self) -> Store:
-        """The cluster as it was first loaded. Unlike `loaded`, it also predates the changes of earlier simulations."""
-        loaded = self.autoscaling.loaded
-        return loaded.cached(Store, lambda: Store(loaded.objects))
-
-    def fail_domains(self, labels: Iterable[tuple[str, str]]) -> None:
-        """Keep autoscalers from adding nodes with any of these labels."""
-        self.autoscaling = replace(self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels))
-
-    def remember_removed_nodes(self, nodes: Iterable[Node]) -> None:
-        """Keep the last version of deleted nodes for the autoscalers."""
-        removed_nodes = {**self.autoscaling.removed_nodes, **{node.name: node for node in nodes}}
-        self.autoscaling = replace(self.autoscaling, removed_nodes=removed_nodes)
 
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""

@@ -17,13 +17,14 @@ from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.disruption_budgets import update_pdb
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node, shutdown_mode
 from kschedctl.simulation.operator_updates import replaced_pods
 from kschedctl.simulation.pvc_binding import is_claim_unchanged, sync_volume
 from kschedctl.simulation.replicas import is_paused_before_first_rollout
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import UnchangedNote
 from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.sources.embedded_template import embedded_template_path

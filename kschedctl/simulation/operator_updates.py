@@ -10,8 +10,9 @@ from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key

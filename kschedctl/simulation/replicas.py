@@ -8,10 +8,11 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import get_pods_to_delete, scale_proportionally
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Expansion, Workload, replica_count, workload_key

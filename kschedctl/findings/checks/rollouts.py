@@ -21,10 +21,10 @@ from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.template_digest import RESTARTED, ROLLOUT_KINDS, UNKNOWN_DIGEST
 from kschedctl.objects.wording import Wording
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
-from kschedctl.simulation.api_state import AppliedWorkload
 from kschedctl.simulation.controllers.stateful_set import unblocked_stateful_sets
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.quota import stops_slowly
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin

@@ -11,12 +11,13 @@ from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.vpa_updater import active_vpa, targets_of_changed_vpas
 from kschedctl.simulation.disruption_budgets import is_healthy
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.keda_triggers import generated_hpa_versions

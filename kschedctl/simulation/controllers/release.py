@@ -16,7 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.wording import Wording
 from kschedctl.products.deploy_tools import FLUX, Phase
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.staged_rollout import apply_staged_workload
@@ -24,6 +24,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
 from kschedctl.simulation.operator_updates import apply_running_resource, delete_obsolete_budgets
 from kschedctl.simulation.pvc_binding import resolve_storage_class
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.sources.embedded_template import running_pods, staged_strategy

@@ -10,7 +10,7 @@ from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaS
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import delete_old_pods, pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout, delete_excess_pods
@@ -22,6 +22,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import scale_proportionally
 from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import pod_key
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
 from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key

@@ -11,7 +11,8 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.strategic_merge import merge_key
 from kschedctl.objects.template_digest import normalized
-from kschedctl.simulation.api_state import ApiState, DroppedFields
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.run_state import DroppedFields
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.whatif.changes.known_fields import has_whole_template
 from kschedctl.workloads.pod_template import template_path

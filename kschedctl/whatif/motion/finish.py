@@ -18,7 +18,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import delete_workload
 from kschedctl.simulation.exported_objects import with_current_size
 from kschedctl.simulation.lingering_pods import Lingering, stand_in_for
@@ -28,6 +28,7 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pod_account import outlasts_eviction_in_quota
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replicas import resume_controller
+from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy
