@@ -21,6 +21,7 @@ _PACKAGE: Final = "kschedctl.findings.checks"
 SIMULATION_TOPICS: Final = frozenset(
     {
         "deploy_tools",
+        "deployed_charts",
         "disruption_budgets",
         "dormant_workloads",
         "drains",

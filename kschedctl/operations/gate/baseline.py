@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
+from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN, WAIT_TIMES_OUT
 from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE

@@ -17,7 +17,7 @@ from kschedctl.findings.checks.charts import (
     HELM_REFUSES,
     VALUES_REUSED,
 )
-from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN
+from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.wording import titles_of
 from kschedctl.gitops.charts.client import HelmError

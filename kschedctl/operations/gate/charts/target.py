@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.charts import HELM_REFUSES
-from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN
+from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.wording import titles_of
 from kschedctl.gitops.charts.capabilities import Capabilities
