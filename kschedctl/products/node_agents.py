@@ -1,4 +1,4 @@
-"""DaemonSets that label the nodes where they run."""
+"""DaemonSets that label or initialize nodes."""
 
 from __future__ import annotations
 
@@ -32,5 +32,26 @@ NODE_LABELERS: Final = (
         ),
         ("gpu-feature-discovery",),
         source="NVIDIA/k8s-device-plugin v0.20.0: docs/gpu-feature-discovery/README.md and internal/lm/resource.go",
+    ),
+)
+
+
+class NodeInitializer(ProductFact, frozen=True):
+    """A controller that removes a taint from all nodes, wherever it runs.
+
+    Attributes:
+        taint: The key of that taint.
+        names: Its DaemonSet has one of these in its name or an image.
+    """
+
+    taint: str
+    names: tuple[str, ...]
+
+
+NODE_INITIALIZERS: Final = (
+    NodeInitializer(
+        "node.cloudprovider.kubernetes.io/uninitialized",
+        ("cloud-controller", "cloud-provider"),
+        source="https://kubernetes.io/docs/tasks/administer-cluster/running-cloud-controller/",
     ),
 )

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support import manifests as m
+from tests.support.cases import patched
 from tests.support.causes import DATA, GPU, gpu_spec, owned, result, run
 
 pytestmark = [pytest.mark.usefixtures("in_tmp_path"), pytest.mark.parametrize("command", ["explain", "simulate"])]
@@ -68,6 +69,53 @@ def test_startup_taint_is_traced_to_its_agent(command):
     everywhere = {"tolerations": [{"operator": "Exists"}]}
     cluster = [node, agent("cilium-envoy", **everywhere), agent("cilium", **everywhere), crashing("cilium")]
     assert result(command, cluster, m.pod("web", m.pod_spec(100)))["cause"]["object"]["name"] == "cilium"
+
+
+UNINITIALIZED = {"key": "node.cloudprovider.kubernetes.io/uninitialized", "value": "true", "effect": "NoSchedule"}
+ROLE = "node-role.kubernetes.io/control-plane"
+MANAGER = "example-cloud-controller-manager"
+EVERYWHERE = {"tolerations": [{"operator": "Exists"}]}
+
+
+def uninitialized_nodes(role_value="true"):
+    taints = [UNINITIALIZED, {"key": ROLE, "effect": "NoSchedule"}]
+    control_plane = patched(m.node("g1"), metadata={"labels": {ROLE: role_value}}, spec={"taints": taints})
+    return [control_plane, patched(m.node("a1"), spec={"taints": [UNINITIALIZED]})]
+
+
+@pytest.mark.parametrize(
+    ("role_value", "objects", "field", "is_patched"),
+    [
+        ("true", [agent(MANAGER, nodeSelector={ROLE: ""}, **EVERYWHERE)], "nodeSelector", True),
+        ("", [agent(MANAGER, nodeSelector={ROLE: "true"}, **EVERYWHERE)], "nodeSelector", True),
+        ("", [agent(MANAGER, nodeSelector={"master": "true"}, **EVERYWHERE)], "nodeSelector", False),
+        ("", [agent(MANAGER, nodeSelector={ROLE: ""}, tolerations=[UNINITIALIZED])], "tolerations", True),
+        ("", [agent(MANAGER, nodeSelector={ROLE: ""}, **EVERYWHERE), crashing(MANAGER)], "", False),
+    ],
+)
+def test_taint_is_traced_to_a_controller_on_other_nodes(command, role_value, objects, field, is_patched):
+    report = result(command, [*uninitialized_nodes(role_value), *objects], m.pod("web", m.pod_spec(100)))
+    cause = report["cause"]
+    assert (cause["code"], cause["object"]["name"], cause["field"].rpartition(".")[2]) == ("NodeAgent", MANAGER, field)
+    changed = [change["object"]["name"] for fix in report["fixes"] for change in fix["changes"]]
+    assert (MANAGER in changed) == is_patched
+
+
+WORKING = owned(f"{MANAGER}-y", m.pod_spec(10, nodeName="a1"), "DaemonSet", MANAGER) | {"status": {"phase": "Running"}}
+ELSEWHERE = {"status": {"desiredNumberScheduled": 1, "currentNumberScheduled": 1}}
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        pytest.param([agent(PLUGIN, nodeSelector=PCI, **EVERYWHERE)], id="another DaemonSet has no node"),
+        pytest.param([agent(MANAGER, **EVERYWHERE), crashing(MANAGER), WORKING], id="one replica works"),
+        pytest.param([agent(MANAGER, nodeSelector=PCI, **EVERYWHERE) | ELSEWHERE], id="the input lacks its node"),
+    ],
+)
+def test_controller_that_may_work_is_not_blamed(command, objects):
+    cause = result(command, [*uninitialized_nodes(), *objects], m.pod("web", m.pod_spec(100)))["cause"]
+    assert cause["code"] == "UntoleratedTaint"
 
 
 @pytest.mark.parametrize(("size", "kind"), [(None, "CSIDriver"), ("0", "CSIDriver"), ("1Mi", "PersistentVolumeClaim")])

@@ -33,6 +33,8 @@ from kschedctl.workloads.daemon_set import (
 )
 
 _STARTING: Final = ("ContainerCreating", "PodInitializing")
+_OTHER_MARKER_VALUE: Final = {"": "true", "true": ""}
+"""Installers differ in the value of a label that only marks a node, such as that of a role."""
 
 
 class DaemonSetFault(NamedTuple):
@@ -77,6 +79,14 @@ def daemon_set_fault(
     if not tolerated_node_names:
         return _toleration_fault(agent, spec, selected)
     return _pod_fault(cluster, agent, tolerated_node_names, is_direct_provider=is_direct_provider)
+
+
+def may_work_somewhere(cluster: ClusterState, agent: DaemonSet) -> bool:
+    """Return whether `agent` may have a healthy pod, possibly on a node that the input lacks."""
+    nodes = [node for node in selected_nodes(agent, cluster.nodes.objects) if not node.is_down]
+    if not nodes:
+        return agent.status.current_number_scheduled > 0
+    return any(daemon_set_fault(cluster, agent, [node]) is None for node in nodes)
 
 
 def _toleration_fault(agent: DaemonSet, spec: PodSpec, nodes: Sequence[Node]) -> DaemonSetFault:
@@ -162,8 +172,10 @@ def _selector_typo(agent: DaemonSet, nodes: Sequence[Node]) -> DaemonSetFault | 
     """
     rule_text = f"the nodeSelector of DaemonSet {agent.full_name}"
     for key, wanted in (agent.spec.template.spec.node_selector or {}).items():
-        node_values = {node.metadata.labels.get(key, "") for node in nodes}
-        if similar := closest_name(wanted, node_values):
+        node_values = {node.metadata.labels[key] for node in nodes if key in node.metadata.labels}
+        marker = _OTHER_MARKER_VALUE.get(wanted)
+        similar = marker if node_values == {marker} else closest_name(wanted, node_values)
+        if similar is not None:
             return DaemonSetFault(
                 facts=(f"{rule_text} asks for {key}={wanted}, but the nodes have {key}={similar}",),
                 hint=f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={wanted} to {key}={similar}",

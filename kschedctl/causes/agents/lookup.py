@@ -11,7 +11,7 @@ from typing import Final
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.products.node_agents import NODE_LABELERS
+from kschedctl.products.node_agents import NODE_INITIALIZERS, NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
 
 _COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
@@ -42,6 +42,12 @@ def label_providers(cluster: ClusterState, label_key: str) -> list[DaemonSet]:
             if agents := agents_mentioning(cluster, name):
                 return agents
     return []
+
+
+def node_initializers(cluster: ClusterState, taint_key: str) -> list[DaemonSet]:
+    """Return the DaemonSets of the controller that is known to remove a taint."""
+    names = (name for product in NODE_INITIALIZERS if product.taint == taint_key for name in product.names)
+    return next(filter(None, (agents_mentioning(cluster, name) for name in names)), [])
 
 
 def agents_mentioning(cluster: ClusterState, main_word: str, *other_words: str) -> list[DaemonSet]:

@@ -19,6 +19,7 @@ from kschedctl.causes.agents.faults import (
     all_lack_label,
     daemon_set_fault,
     failing_pods,
+    may_work_somewhere,
     missing_label_keys,
     nodes_text,
     selected_nodes,
@@ -28,6 +29,7 @@ from kschedctl.causes.agents.lookup import (
     device_plugins,
     label_providers,
     mentions_all,
+    node_initializers,
     product_word,
 )
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
@@ -65,10 +67,14 @@ _LACKS: Final[dict[str, str]] = {
 
 
 class _Need(NamedTuple):
-    """Something that nodes lack, worded as a clause, and the DaemonSets that may be meant to provide it."""
+    """Something that nodes lack, worded as a clause, and the DaemonSets that may be meant to provide it.
+
+    `hosts` has the nodes where those could run, if they need not run on the nodes that they serve.
+    """
 
     text: str
     agents: list[DaemonSet]
+    hosts: Sequence[Node] = ()
 
 
 class AgentFault(BlockCause, frozen=True, kw_only=True):
@@ -236,12 +242,15 @@ def _agent_fault(
     always_needs_agent = reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
 
     for need in _unmet_needs(cluster, demands.spec, reason, nodes):
+        hosts = need.hosts or nodes
         # Products ship a DaemonSet for each platform, so the DaemonSets that select these nodes are preferred.
-        agents = [agent for agent in need.agents if selected_nodes(agent, nodes)] or need.agents
-        faults = [daemon_set_fault(cluster, agent, nodes) for agent in agents]
+        agents = [agent for agent in need.agents if selected_nodes(agent, hosts)] or need.agents
+        faults = [daemon_set_fault(cluster, agent, hosts) for agent in agents]
         fault = faults[0] if faults else None
         if fault is None or not all(faults):
             continue
+        if need.hosts and fault.field:
+            fault = fault._replace(state="runs on no node")
         is_certain = _are_meant_for_agent(reserved_nodes, reason, fault) or always_needs_agent or fault.is_certain
         ruled_out = {FixKind.NODE_REPAIR if lacks_network else FixKind.DEVICE_PLUGIN}
         if is_certain:
@@ -289,6 +298,10 @@ def _unmet_needs(
         yield _Need(f"nodes keep the startup taint {key}", agents_mentioning(cluster, product_word(key)))
     elif code == CauseCode.UNTOLERATED_TAINT and key == NOT_READY_TAINT:
         yield _Need("its nodes have no network plugin", network_agents(cluster))
+    elif code == CauseCode.UNTOLERATED_TAINT:
+        agents = node_initializers(cluster, key)
+        if not any(may_work_somewhere(cluster, agent) for agent in agents):
+            yield _Need(f"its nodes keep the taint {key}", agents, cluster.nodes.objects)
     elif code == CauseCode.CSI_DRIVER_MISSING:
         yield _Need(f"its nodes lack CSI driver {key}", csi_agents(cluster, key))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
