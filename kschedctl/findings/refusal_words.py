@@ -158,9 +158,11 @@ def _pod_security(refusal: Refusal) -> Wording:
     # The details of the restricted level's controls would fill half a screen, so their names come first.
     controls = re.sub(r" \([^()]*\)", "", refusal.errors.partition('": ')[2])
     summary = f"The violations are {controls}." if len(refusal.errors) > 2 * MAX_CLAUSE else ""
+    default = refusal.first.origin
+    enforces = "probably enforces" if default else "enforces"
     return Wording(
-        f"namespace {refusal.culprit.name} enforces {level}, which {refusal.rejects} {refusal.target}",
-        (summary, refusal.quoted),
+        f"namespace {refusal.culprit.name} {enforces} {level}, which {refusal.rejects} {refusal.target}",
+        (default and as_sentence(default), summary, refusal.quoted),
     )
 
 

@@ -65,6 +65,7 @@ class NodeSystemInfo(KubeObject, frozen=True):
     """`status.nodeInfo` of a node."""
 
     kubelet_version: str = ""
+    os_image: str = ""
 
 
 class NodeStatus(KubeObject, frozen=True):

@@ -109,6 +109,35 @@ LIMITED_PRIORITIES: Final = (
 )
 
 
+class NodeSystem(ProductFact, frozen=True):
+    """An operating system that also configures the API server. Its users can change these defaults.
+
+    Attributes:
+        name: The first word of `status.nodeInfo.osImage` on its nodes.
+        security_level: The Pod Security level of a namespace that has no label for it.
+        exempt_namespaces: The namespaces to which that level does not apply.
+    """
+
+    name: str
+    security_level: str
+    exempt_namespaces: tuple[str, ...]
+
+
+NODE_SYSTEMS: Final = (
+    NodeSystem(
+        "Talos",
+        "baseline",
+        ("kube-system",),
+        source="https://docs.siderolabs.com/kubernetes-guides/security/pod-security",
+    ),
+)
+
+
+def node_system(os_image: str) -> NodeSystem | None:
+    """Return the row for a node's image, such as `Talos (v1.12.6)`."""
+    return next((row for row in NODE_SYSTEMS if row.name == os_image.partition(" ")[0]), None)
+
+
 class ServerlessPods(ProductFact, frozen=True):
     """A service that starts a node for each pod.
 

@@ -29,6 +29,7 @@ from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
 from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata
+from kschedctl.products.platforms import node_system
 from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.credentials import mask_message
 from kschedctl.sources.evidence import is_healthy, stored_message
@@ -101,8 +102,13 @@ def _aks_scheduler(spec: AksSchedulerSpec, _: AnnotationFilter) -> AksSchedulerS
 
 
 def _reduce_node_info(system_info: NodeSystemInfo | None) -> NodeSystemInfo | None:
-    """Keep the kubelet's release without its build suffix, which may name a company."""
-    return system_info and NodeSystemInfo(system_info.kubelet_version.partition("-")[0].partition("+")[0])
+    """Keep the kubelet's release, and the name of a known system. A build suffix or other image may name a company."""
+    if system_info is None:
+        return None
+    system = node_system(system_info.os_image)
+    return NodeSystemInfo(
+        system_info.kubelet_version.partition("-")[0].partition("+")[0], system.name if system else ""
+    )
 
 
 def _reduce_metadata(metadata: ObjectMeta, keep_annotations: AnnotationFilter) -> ObjectMeta:

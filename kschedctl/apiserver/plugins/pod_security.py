@@ -1,12 +1,15 @@
-"""PodSecurity: the level that a namespace's labels enforce."""
+"""PodSecurity: the level that a namespace's labels enforce, or else the API server's default."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, BrokenControl, security_violations
 from kschedctl.admission.rejection import RequiredValues, RuleViolation
+from kschedctl.apiserver.default_security_level import system_with_default_level
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.apiserver.state import AdmissionState, KnownCluster
@@ -16,7 +19,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.json_patch import value_at
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.security_fields import security_template
@@ -42,13 +45,14 @@ class PodSecurity(AdmissionPlugin):
     def is_enabled(self) -> bool:
         """See `AdmissionPlugin.is_enabled`."""
         namespaces = self.state.objects.all(Namespace).values()
-        return any(ENFORCE_LABEL in namespace.metadata.labels for namespace in namespaces)
+        is_labeled = any(ENFORCE_LABEL in namespace.metadata.labels for namespace in namespaces)
+        return is_labeled or self.inputs.cluster.cached(system_with_default_level) is not None
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`."""
         pod = request.pod
-        namespace = self.state.objects.find(Namespace, pod.namespace)
-        if namespace is None or request.is_answered or not namespace.metadata.labels.get(ENFORCE_LABEL):
+        namespace, origin = self._with_level(pod.namespace)
+        if namespace is None or request.is_answered:
             return
         template = self._template(request)
         if template is None or not (controls := self._controls(template, namespace)):
@@ -77,9 +81,22 @@ class PodSecurity(AdmissionPlugin):
             required=namespace.metadata.labels[ENFORCE_LABEL],
             settings=(*fields[:own_first], label, *fields[own_first:]),
             required_values=_required_values(controls),
-            is_certain=not mutator,
+            origin=origin,
+            is_certain=not (mutator or origin),
             next_step=_next_step(controls, pod.namespace),
         )
+
+    def _with_level(self, name: str) -> tuple[Namespace | None, str]:
+        """Return a namespace with its level as a label, if it has one. For a default, also say where it comes from."""
+        namespace = self.state.objects.find(Namespace, name) or Namespace(metadata=ObjectMeta(name))
+        if namespace.metadata.labels.get(ENFORCE_LABEL):
+            return namespace, ""
+        system = self.inputs.cluster.cached(system_with_default_level)
+        if system is None or name in system.exempt_namespaces:
+            return None, ""
+        labels = {**namespace.metadata.labels, ENFORCE_LABEL: system.security_level}
+        origin = f"the cluster runs {system.name}, whose default is that level in a namespace without an enforce label"
+        return replace(namespace, metadata=replace(namespace.metadata, labels=labels)), origin
 
     def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
         """Return the fields to check, or None if they are unknown."""

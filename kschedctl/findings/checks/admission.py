@@ -86,7 +86,7 @@ POD_SECURITY = register(
     Stage.CREATE,
     Weight.BLOCKER,
     "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
-    "none of them, if a webhook may have changed those of the live workload, or if an operator may complete them.",
+    "none of them, if a webhook or operator may complete them, or if the level is only the default of Talos.",
     "Pod Security would reject the pods of {}",
     "Change the fields that the error lists in the pod template. Or deploy to a namespace that allows such pods",
 )

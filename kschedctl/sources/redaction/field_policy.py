@@ -96,7 +96,7 @@ KEPT: Final = MappingProxyType(
         pod_volumes.EmptyDirVolume: ("medium",),
         n.PodPreemptionPolicy: ("disable_resize_preemption",),
         n.NodeStatus: ("declared_features",),
-        n.NodeSystemInfo: ("kubelet_version",),
+        n.NodeSystemInfo: ("kubelet_version", "os_image"),
         p.PodSpec: ("priority_class_name", "preemption_policy", "runtime_class_name", "restart_policy"),
         p.PodTemplateSpec: ("kschedctl_security",),
         containers.Container: ("restart_policy",),
