@@ -73,6 +73,7 @@ class CheckDefinition(Struct, frozen=True):
         asks_for_edit: Whether the next step is to edit a manifest, so that its commands only show the rule.
         prominence: Where a screen shows its notes and unknowns.
         can_change: Which answer its unknowns could reverse, unless the evidence for one says otherwise.
+        is_about_contents: Whether it names an object for a failure of what that deploys, and not of its own manifest.
     """
 
     id: str
@@ -87,6 +88,7 @@ class CheckDefinition(Struct, frozen=True):
     asks_for_edit: bool = False
     prominence: Prominence = Prominence.NORMAL
     can_change: ChangeableAnswer = "both"
+    is_about_contents: bool = False
 
     def finding(
         self,

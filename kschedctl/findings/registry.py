@@ -69,6 +69,7 @@ def register(
     asks_for_edit: bool = False,
     prominence: Prominence = Prominence.NORMAL,
     can_change: ChangeableAnswer = "both",
+    is_about_contents: bool = False,
 ) -> CheckDefinition:
     """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
@@ -85,6 +86,7 @@ def register(
         asks_for_edit,
         prominence,
         can_change,
+        is_about_contents,
     )
     return check
 

@@ -40,6 +40,7 @@ SYNC_FAILS = register(
     "the sync error.",
     "{} cannot be synced",
     "Correct what the error names, and render the application again",
+    is_about_contents=True,
 )
 _RENDER_STEP: Final = "Render this application with its own tool, and add the output with -f"
 _GAP_WORDS: Final[Mapping[str, tuple[str, str]]] = {

@@ -17,8 +17,8 @@ from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
 from kschedctl.findings.checks.replacements import REPLACEMENT_REFUSED
-from kschedctl.findings.checks.unrendered import SYNC_FAILS
 from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.registry import registered_check
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.findings.wording import titles_of
 from kschedctl.objects.grouping import group_pairs
@@ -193,10 +193,10 @@ class Baseline(Struct, frozen=True, dict=True):
         def is_excused(caveat: Caveat) -> bool:
             if self.base is None and caveat.stage == "apply" and not unchanged.isdisjoint(_keys(caveat)):
                 return False  # the manifest may differ from the live object in a field that is not stored
-            # A failed sync names an Application, but what is refused is in its contents.
-            refusable = changed if caveat.code == SYNC_FAILS.id else written
-            if caveat.blocks and caveat.stage == "apply" and not refusable.isdisjoint(_keys(caveat)):
-                return False  # the change itself is refused
+            is_written = caveat.blocks and caveat.stage == "apply" and not written.isdisjoint(_keys(caveat))
+            is_old = _identity(caveat) in identities
+            if is_written and not (is_old and registered_check(caveat.code).is_about_contents):
+                return False  # the change itself is refused, or fails for a new cause
             if caveat.code in _CAUSED_BY_DRIFT and not self._scope.is_helm:
                 return False  # kubectl applies all manifests at once, and Helm only those of one release
             is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
@@ -205,7 +205,7 @@ class Baseline(Struct, frozen=True, dict=True):
             if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._required_keys & _keys(caveat)):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
-            fails_later = caveat.code == "later-pods-pending" and _identity(caveat) in identities
+            fails_later = caveat.code == "later-pods-pending" and is_old
             return is_in_base(caveat) and (_is_failure(caveat) or fails_later or not is_about_change(caveat))
 
         return list(filter(is_excused, caveats))
