@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import json
+
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
 from kschedctl.objects.karpenter import NodeClaim, NodePool
@@ -49,14 +51,23 @@ def inert_pods(settled: Simulator) -> frozenset[Key]:
         return frozenset()
     nodes = [*api_state.nodes, *_possible_nodes(api_state)]
     pools = api_state.all(NodePool)
-    samples = {record.pod_class.index: record for _, record in pending}
-    inert_classes = {
-        index
-        for index, record in samples.items()
+    demands = {key: _demands(record) for key, record in pending}
+    samples = {demands[key]: record for key, record in pending}
+    unmet_demands = {
+        own
+        for own, record in samples.items()
         if not any(_may_run_on(record, node) for node in nodes)
         and not any(_may_run_in(record, pool, api_state) for pool in pools)
     }
-    return frozenset(key for key, record in pending if record.pod_class.index in inert_classes)
+    return frozenset(key for key, own in demands.items() if own in unmet_demands)
+
+
+def _demands(pod: PodRecord) -> bytes:
+    """Return all that `_may_run_on` and `_may_run_in` read of a pod. Many workloads have the same."""
+    spec = pod.pod.spec
+    quantities = pod.pod_class.quantities
+    requests = [quantities[name].nano if name in quantities else 0 for name in _RESOURCES]
+    return json.encode((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations, requests))
 
 
 def _is_never_restarted(key: WorkloadKey, api_state: ApiState) -> bool:

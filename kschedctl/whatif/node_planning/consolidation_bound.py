@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import numpy as np
 from msgspec import Struct
@@ -10,13 +10,18 @@ from msgspec import Struct
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.scheduler.cache.arrays import Floats, Mask
+from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.replacement import replacement_pod, running_pod
-from kschedctl.simulation.session import Session, as_unbound
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
-from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matrix, usable_capacity, usable_nodes
+from kschedctl.whatif.node_planning.node_fit import (
+    max_copies_per_node,
+    request_matrix,
+    usable_capacity,
+    usable_nodes_by_kind,
+)
 from kschedctl.workloads.controllers import is_recreated
 
 
@@ -62,18 +67,17 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         return None
     class_samples = [class_pods[0] for class_pods in pods_by_class]
     class_requests = request_matrix(cluster, class_samples)
-    running = np.zeros((len(pods_by_class), cluster.nodes.count), np.int64)
-    class_fits_node = np.zeros(running.shape, bool)
-    for class_index, class_pods in enumerate(pods_by_class):
-        np.add.at(running[class_index], cluster.pods.node[[pod_record.id for pod_record in class_pods]], 1)
-        # An ephemeral volume ties only the running pod to its zone.
-        gets_new_volume = any(volume.ephemeral for volume in class_pods[0].pod.spec.volumes)
-        class_fits_node[class_index] = gets_new_volume or usable_nodes(session, as_unbound(class_pods[0]))[0]
-    # A running pod may stay on its node even if it could not be scheduled there now.
-    class_fits_node |= running > 0
-    usable = np.maximum(capacity, running.T @ class_requests)
-    max_pods = np.maximum(pods_per_node(class_samples, class_requests, usable), running) * class_fits_node
-    pods_per_class = running.sum(axis=1)
+    pods_per_class = np.array(list(map(len, pods_by_class)), np.int64)
+    hosts_by_class = [cluster.pods.node[[pod.id for pod in class_pods]] for class_pods in pods_by_class]
+    class_fits_node = _usable_nodes(session, class_samples, hosts_by_class)
+    requested = np.zeros_like(capacity)
+    np.add.at(requested, np.concatenate(hosts_by_class), class_requests.repeat(pods_per_class, axis=0))
+    usable = np.maximum(capacity, requested)
+    # Classes and nodes both grow with the cluster, so this table gets the smallest type that holds a node's pods.
+    max_pods = np.zeros(class_fits_node.shape, np.min_scalar_type(-1 - int(usable[:, -1].max())))
+    for index, (sample, hosts) in enumerate(zip(class_samples, hosts_by_class, strict=True)):
+        fitting = max_copies_per_node(sample, class_requests[index], usable)
+        max_pods[index] = np.maximum(fitting, np.bincount(hosts, minlength=len(fitting))) * class_fits_node[index]
     rows_by_node_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
     for row in candidate_rows.tolist():
         node_kind = (price_by_row[row], usable[row].tobytes(), max_pods[:, row].tobytes())
@@ -88,7 +92,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         room=usable[representative_rows],
         count=pods_per_class,
         request=class_requests,
-        most=max_pods[:, representative_rows],
+        most=max_pods[:, representative_rows].astype(np.int64),
         free=usable_capacity(usable[unremovable_rows], max_pods[:, unremovable_rows], pods_per_class, class_requests),
         at_home=max_pods[:, unremovable_rows].sum(axis=1),
         evictable=False,
@@ -104,6 +108,18 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         coverage_by_row,
         {pod.pod_class.template: mask for pod, mask in zip(class_samples, class_fits_node, strict=True)},
     )
+
+
+def _usable_nodes(session: Session, samples: Sequence[PodRecord], hosts_by_class: Sequence[Ints]) -> Mask:
+    """Return the nodes that the pods of each class may use, bool (C, N)."""
+    nodes_by_kind, kinds = usable_nodes_by_kind(session, samples)
+    usable: Mask = nodes_by_kind[kinds]
+    for own, sample, hosts in zip(usable, samples, hosts_by_class, strict=True):
+        # An ephemeral volume ties only the running pod to its zone.
+        own |= any(volume.ephemeral for volume in sample.pod.spec.volumes)
+        # A running pod may stay on its node even if it could not be scheduled there now.
+        own[hosts] = True
+    return usable
 
 
 def replacements_need_less(session: Session) -> bool:

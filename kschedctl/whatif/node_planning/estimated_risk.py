@@ -20,7 +20,7 @@ from kschedctl.products.placeholder_pods import is_placeholder
 from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
-from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel
+from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel, true_cells
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -159,8 +159,10 @@ class RiskEstimator:
     def _unaccepted(self, packing: Packing) -> Mask:
         """Return all pods of the workloads that have more pending ones than the tolerance accepts, bool (S, P)."""
         model = self.model
+        orders, pods = true_cells(packing.host == NO_NODE)
+        if not len(pods):
+            return np.zeros(packing.host.shape, bool)
         counts = np.zeros((len(packing.host), len(model.workloads)), np.int32)
-        orders, pods = (packing.host == NO_NODE).nonzero()
         np.add.at(counts, (orders, model.workload[pods]), 1)
         return np.repeat(counts > self._accepted[model.first_replica], model.replicas, axis=1)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
+from msgspec import json
 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.selectors import parse_label_selector
@@ -15,7 +16,8 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.evaluation import evaluate_filters
 from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.status import Code
-from kschedctl.simulation.session import Session
+from kschedctl.scheduler.plugins.node_declared_features import required_features
+from kschedctl.simulation.session import Session, as_unbound
 
 _TOPOLOGY_PLUGINS = ("PodTopologySpread", "VolumeBinding", "VolumeZone")
 """Plugins whose unresolvable rejections do not end when other pods move."""
@@ -43,6 +45,34 @@ def usable_nodes(session: Session, pod_record: PodRecord) -> tuple[Mask, Mask]:
         if plugin.spec.reads is not Reads.PODS:
             usable_now &= verdicts.codes == 0
     return usable_if_empty, usable_now & usable_if_empty
+
+
+def usable_nodes_by_kind(session: Session, pods: Sequence[PodRecord]) -> tuple[Mask, Ints]:
+    """Return the distinct sets of nodes that running pods could use if those were empty, and that of each pod.
+
+    The shapes are bool (K, N) and int64 (P,). The filters run once for pods with the same demands on a node.
+    """
+    kinds = np.zeros(len(pods), np.int64)
+    kind_by_nodes: dict[bytes, int] = {}
+    is_in_tree = session.is_self_contained  # another plugin may read any field
+    demands = (_node_demands(pod) if is_in_tree else pod.pod_class.index for pod in pods)
+    for indexes in group_pairs((own, index) for index, own in enumerate(demands)).values():
+        usable = usable_nodes(session, as_unbound(pods[indexes[0]]))[0]
+        kinds[indexes] = kind_by_nodes.setdefault(usable.tobytes(), len(kind_by_nodes))
+    shape = len(kind_by_nodes), session.cluster.nodes.count
+    return np.frombuffer(b"".join(kind_by_nodes), bool).reshape(shape), kinds
+
+
+def _node_demands(pod: PodRecord) -> bytes:
+    """Return all that decides which empty nodes a pod can use."""
+    spec = pod.pod.spec
+    owner = pod.pod.metadata.controller
+    node_rules = spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations
+    spreading = [(rule.topology_key, rule.when_unsatisfiable) for rule in spec.topology_spread_constraints]
+    default_spreading = None if spreading else owner and owner.kind
+    claims = pod.pod_class.template if spec.claim_names or pod.pod_class.has_own_claims else None
+    features = sorted(required_features(spec))
+    return json.encode((spec.scheduler_name, node_rules, spreading, default_spreading, claims, features))
 
 
 def usable_capacity(free_capacity: Floats, max_pods: Ints, pods_per_class: Ints, request: Floats) -> Floats:

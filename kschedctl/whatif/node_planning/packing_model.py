@@ -13,7 +13,6 @@ from math import ceil, log
 from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
-from msgspec import json
 from numpy.typing import NDArray
 
 from kschedctl.objects.grouping import group_pairs
@@ -24,7 +23,6 @@ from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
@@ -33,7 +31,7 @@ from kschedctl.whatif.node_planning.node_fit import (
     free_capacity_per_node,
     is_one_per_node,
     request_matrix,
-    usable_nodes,
+    usable_nodes_by_kind,
 )
 
 NO_NODE: Final = -1
@@ -85,7 +83,7 @@ class PackingModel:
         self.workload = np.repeat(np.arange(len(self.workloads)), self.replicas)
         self.host = cluster.pods.node[[pod.id for pod in self.pods]].astype(np.int64)
         self.priority = np.array([pod.priority for pod in self.pods], np.int64)
-        self.usable, self.node_demands = _usable_by_kind(simulator.session, self.pods)
+        self.usable, self.node_demands = usable_nodes_by_kind(simulator.session, self.pods)
 
         requests = request_matrix(cluster, self.pods)
         columns = list(dict.fromkeys([CPU, MEMORY, *np.flatnonzero(requests.any(axis=0)).tolist()]))
@@ -159,7 +157,7 @@ class Packing:
         after = self._copy()
         after.is_open[:, list(new_rows)] = True
         after.is_open[:, list(rows)] = False
-        orders, pods = np.isin(self.host, rows).nonzero()
+        orders, pods = true_cells(np.isin(self.host, rows))
         after._schedule(orders, pods, self._drain_turn[orders, self.host[orders, pods]])
         return after
 
@@ -167,7 +165,8 @@ class Packing:
         """Lose some nodes at once, bool (S, N)."""
         after = self._copy()
         after.is_open &= ~is_lost
-        orders, pods = (np.take_along_axis(is_lost, self.host, axis=1) & (self.host != NO_NODE)).nonzero()
+        is_on_lost_node = np.array(list(map(np.take, is_lost, self.host)))  # faster than `take_along_axis`
+        orders, pods = true_cells(is_on_lost_node & (self.host != NO_NODE))
         after.host[orders, pods] = NO_NODE
         after._schedule(orders, pods, np.zeros_like(pods))
         return after
@@ -175,7 +174,7 @@ class Packing:
     def without_pods(self, is_deleted: Mask) -> Packing:
         """Delete some pods, bool (P,)."""
         after = self._copy()
-        orders, pods = (is_deleted & (self.host != NO_NODE)).nonzero()
+        orders, pods = true_cells(is_deleted & (self.host != NO_NODE))
         for free, request in zip(after.free, self.model.request, strict=True):
             np.add.at(free, (orders, self.host[orders, pods]), request[pods])
         after.host[:, is_deleted] = NO_NODE
@@ -264,6 +263,11 @@ class Packing:
         return per_node, _cell_counts(owners, model.zone[hosts], len(pods), len(model.zones))
 
 
+def true_cells(mask: Mask) -> tuple[Ints, Ints]:
+    """Return `mask.nonzero()` for two axes, which NumPy finds several times faster along one."""
+    return np.divmod(np.flatnonzero(mask), max(mask.shape[1], 1))
+
+
 def _cells(array: NDArray[_T], orders: Ints, rows: Ints) -> NDArray[_T]:
     """Select from the last two axes, and copy as little as possible. The `rows` are sorted and distinct."""
     return (array if len(rows) == array.shape[-1] else array.take(rows, axis=-1)).take(orders, axis=-2)
@@ -283,25 +287,6 @@ def _node_samples(model: PackingModel) -> list[Ints]:
     count = ceil(len(model.names) / _MAX_SCORED_NODES)
     rows = np.lexsort((*model.size, model.zone))
     return [np.sort(rows[start::count]) for start in range(count)] if count > 1 else []
-
-
-def _usable_by_kind(session: Session, pods: Sequence[PodRecord]) -> tuple[Mask, Ints]:
-    """Return the distinct sets of usable nodes, and that of each pod. The filters run once for equal demands."""
-    kinds = np.zeros(len(pods), np.int64)
-    kind_by_nodes: dict[bytes, int] = {}
-    for indexes in group_pairs((_node_constraints(pod), index) for index, pod in enumerate(pods)).values():
-        usable = usable_nodes(session, as_unbound(pods[indexes[0]]))[0]
-        kinds[indexes] = kind_by_nodes.setdefault(usable.tobytes(), len(kind_by_nodes))
-    shape = len(kind_by_nodes), session.cluster.nodes.count
-    return np.frombuffer(b"".join(kind_by_nodes), bool).reshape(shape), kinds
-
-
-def _node_constraints(pod: PodRecord) -> bytes:
-    spec = pod.pod.spec
-    claims = [(pod.namespace, name) for name in spec.claim_names]
-    affinity = spec.affinity and spec.affinity.node_affinity
-    spread_keys = list(_hard_skews(spec))
-    return json.encode((spec.scheduler_name, spec.node_selector, affinity, spec.tolerations, claims, spread_keys))
 
 
 def _hard_skews(spec: PodSpec) -> dict[str, int]:

@@ -21,13 +21,15 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.cuts import Cut, OrderBudget
+from kschedctl.whatif.disruption.inert_pods import inert_pods
 from kschedctl.whatif.disruption.lessons import Lessons
 from kschedctl.whatif.orders import can_repeat, numbered_order
 from kschedctl.whatif.reach import reached_nodes
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WorkloadKey
 
 _ORDERS: Final = 12
 _CYCLES_PER_RESTART: Final = 4
@@ -93,6 +95,15 @@ class PlanOrders:
                 if next(fails):
                     return problem_here(order)
         return None
+
+    def spec_for(self, order: EventOrder) -> SimulationSpec:
+        """Return the start of another order, without the pending pods that each drained node requeues in vain."""
+        return SimulationSpec(order=order, pending_of=self._workloads_with_rivals)
+
+    @cached_property
+    def _workloads_with_rivals(self) -> frozenset[WorkloadKey]:
+        inert = inert_pods(self._restarts.before)
+        return frozenset(pod.workload for pod in self._first.tasks if pod.was_pending and pod.key not in inert)
 
     @cached_property
     def _unreached(self) -> frozenset[str]:

@@ -31,7 +31,6 @@ from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_again
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
-from kschedctl.whatif.simulate import SimulationSpec
 
 _STUCK_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
 _RACING_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its pods are rescheduled only in some orders of events")
@@ -98,7 +97,7 @@ class RemovalCheck(Struct, frozen=True):
 
         def problem_in(order: EventOrder) -> _T:
             options = options_for_order(self.options, order)
-            spec = SimulationSpec(order=order)
+            spec = orders.spec_for(order)
             # As for a pool's resize, safety must not depend on which node is drained first.
             nodes = order.shuffled(first.nodes, str) if self.survival.is_required else first.nodes
             return problem_after(drain(first.base_session, options, nodes, one_by_one=True, spec=spec), orders)
