@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -24,6 +24,9 @@ from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facin
 if TYPE_CHECKING:
     from kschedctl.admission.dry_run import DryRunResults
     from kschedctl.sources.unknown_fields import UnknownField
+
+REFERENCED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
+"""The kinds that pods need, but of which only the names are simulated."""
 
 
 class EditObjection(Struct, frozen=True):
@@ -165,8 +168,7 @@ def _identity(document: Mapping[str, Any]) -> tuple[str, ...]:
 
 def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:
     """Return a record for each ServiceAccount, ConfigMap and Secret, with the metadata that orders a release."""
-    kinds = ("ServiceAccount", "ConfigMap", "Secret")
-    return [record_of(obj) for obj in skipped_objects if obj.api_version == "v1" and obj.kind in kinds]
+    return [record_of(obj) for obj in skipped_objects if obj.api_version == "v1" and obj.kind in REFERENCED_KINDS]
 
 
 def record_of(obj: SkippedObject) -> ObjectNames:

@@ -1,5 +1,6 @@
 """A gate applies a chart as Helm would. Each way to pass falsely has a healthy twin."""
 
+import json
 import subprocess
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -131,6 +132,40 @@ def test_pass_must_not_need_what_helm_may_delete(needed, field, ownership, expec
     write_chart({"web": with_pod_fields(f"{field}: runner")})
     cluster = [*deployed(), core("ServiceAccount", "default"), owned(needed, **ownership)]
     assert verdict(gate(cluster, *ONE)) == expected
+
+
+READS_SECRET = WEB + "        env: [{name: PASSWORD, valueFrom: {secretKeyRef: {name: password, key: value}}}]\n"
+IS_NEW = 'not (lookup "v1" "Secret" .Release.Namespace "password")'
+
+
+def secret_if(condition, annotations=None):
+    secret = annotated(core("Secret", "password"), annotations or {}) | {"stringData": {"value": "x"}}
+    return {"secret": f"{{{{ if {condition} }}}}\n{json.dumps(secret, indent=1)}\n{{{{ end }}}}"}
+
+
+@pytest.mark.parametrize(
+    ("condition", "doubt"),
+    [(".Release.IsInstall", HISTORY), ("eq .Release.Revision 1", HISTORY), (IS_NEW, LOOKUP)],
+)
+def test_upgrade_may_delete_a_secret_that_only_the_install_renders(condition, doubt):
+    def outcome(web, annotations=None, cluster=None):
+        write_chart({"web": web} | secret_if(condition, annotations))
+        return verdict(gate(deployed() if cluster is None else cluster, *ONE, "--no-fixes"))
+
+    assert outcome(READS_SECRET) == doubt
+    assert outcome(READS_SECRET, cluster=[]) == PASS
+    assert outcome(READS_SECRET, KEEP) == PASS
+    assert outcome(READS_SECRET, {"helm.sh/hook": "pre-install"}) == PASS
+    assert outcome(WEB) == PASS
+
+
+@pytest.mark.parametrize(
+    ("in_base", "expected"), [(secret_if("true"), FAIL), (secret_if("true", KEEP), PASS), ({}, PASS)]
+)
+def test_upgrade_deletes_the_secret_of_its_base(in_base, expected):
+    write_chart({"web": READS_SECRET} | in_base, directory="base")
+    write_chart({"web": READS_SECRET})
+    assert verdict(gate(deployed(), *ONE, "--base", "base", "--no-fixes")) == expected
 
 
 @pytest.mark.parametrize("obj", [core("ConfigMap", "shared"), m.priority_class("shared", 5)])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -41,12 +41,13 @@ from kschedctl.operations.gate.charts.reach import (
     values_reach_pods,
 )
 from kschedctl.operations.gate.charts.target import ChartTarget
-from kschedctl.operations.gate.charts.traces import rendered_objects
+from kschedctl.operations.gate.charts.traces import named_in_specs, owned_secrets, rendered_objects
 from kschedctl.sources.charts import HelmAction
 from kschedctl.workloads import WorkloadKey
 
 _NEXT_REVISION: Final = 9973
 """Stands for the next number. All that is known of it is that no deployed template has it."""
+_DEPENDS_ON_HISTORY: Final = re.compile(r"\b(IsInstall|IsUpgrade|Revision|lookup)\b")
 
 
 class OfflinePlanner:
@@ -174,13 +175,14 @@ class OfflinePlanner:
             text = f"{_NEXT_REVISION} stands for the next revision number, which only Helm's history has"
             self._plan.findings.append(CHART_ASSUMED.finding(text))
         found = self._has_lookups and rendered_or_none(render, replace(assumptions, secrets=LookupResult.SOMETHING))
-        if found and scheduling_view(found) != view:
+        if found and (scheduling_view(found) != view or self._lost_secrets(self._objects(found))):
             yield Fork(HELM_LOOKUP, "the chart's lookups find no Secret", "the chart's lookups find a Secret"), found
 
     def _add_manifests(self, action: HelmAction, manifests: str, fork: Fork | None) -> None:
         """Add a rendering, both with and without the deletions that it may cause."""
         rendered = self._objects(manifests)
-        dropped = self._traces.dropped(rendered) if action == "upgrade" and not self._has_base else []
+        deletes = action == "upgrade" and not self._has_base
+        dropped = [*self._traces.dropped(rendered), *self._lost_secrets(rendered)] if deletes else []
         chart = self._target.rendered(action, manifests, dropped=dropped)
         self._plan.variants.append(Variant(chart, self._traces.live_objects(dropped), fork))
         if dropped:
@@ -191,6 +193,18 @@ class OfflinePlanner:
             self._plan.findings.append(CHART_ASSUMED.finding(text, dropped))
         if action == "upgrade":
             self._plan.findings += self._target.hook_findings(self._traces.turned_into_hooks(rendered))
+
+    def _lost_secrets(self, rendered: dict[WorkloadKey, dict[str, object]]) -> list[WorkloadKey]:
+        """Return the Secrets that an install creates, and that an upgrade's pods need although it omits them."""
+        return sorted(named_in_specs(self._installed_secrets - rendered.keys(), rendered))
+
+    @cached_property
+    def _installed_secrets(self) -> set[WorkloadKey]:
+        """No input lists Secrets, so only the chart can show which of them the release has."""
+        if not _DEPENDS_ON_HISTORY.search(self._client.code):
+            return set()
+        manifests = rendered_or_none(partial(self._target.template, "install", self._values), Assumptions())
+        return owned_secrets(self._objects(manifests or ""))
 
     def _objects(self, manifests: str) -> dict[WorkloadKey, dict[str, object]]:
         return rendered_objects(manifests, self._target.namespace)

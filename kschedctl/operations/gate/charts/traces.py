@@ -43,6 +43,25 @@ def is_rendered_hook(obj: Object) -> bool:
     return any(annotation in get(obj, "metadata.annotations", {}) for annotation in HELM.hooks)
 
 
+def owned_secrets(rendered: dict[WorkloadKey, Object]) -> set[WorkloadKey]:
+    """Return the Secrets that Helm deletes if the next revision lacks them."""
+    return {
+        key
+        for key, obj in rendered.items()
+        if key.kind == "Secret" and not is_rendered_hook(obj)
+        if not helm_owner(get(obj, "metadata.annotations", {})).is_kept
+    }
+
+
+def named_in_specs(keys: Collection[WorkloadKey], rendered: dict[WorkloadKey, Object]) -> set[WorkloadKey]:
+    """Return those of some objects that the pods of a chart may refer to."""
+    if not keys:
+        return set()
+    mentioned = set(strings_in([obj.get("spec") for obj in rendered.values()]))
+    namespaces = {key.namespace for key in rendered}
+    return {key for key in keys if key.name in mentioned and key.namespace in namespaces}
+
+
 def live_key(obj: TopLevel) -> WorkloadKey:
     """Return the key that `rendered_objects` gives to the manifest of a live object."""
     return WorkloadKey(KIND_BY_TYPE[type(obj)].kind, *object_key(obj))
@@ -111,11 +130,7 @@ class ReleaseTraces:
         owned = self._owned(rendered).items()
         keys = {key for key, (owner, _) in owned if key not in rendered and not owner.is_kept}
         # An older snapshot has only Helm's label for these. One that no pod of the chart names does not matter.
-        candidates = self._labeled_names - rendered.keys()
-        if candidates:
-            mentioned = set(strings_in([obj.get("spec") for obj in rendered.values()]))
-            namespaces = {key.namespace for key in rendered}
-            candidates = {key for key in candidates if key.name in mentioned and key.namespace in namespaces}
+        candidates = named_in_specs(self._labeled_names - rendered.keys(), rendered)
         return sorted(keys | (candidates - self._used_by_other_releases))
 
     def turned_into_hooks(self, rendered: dict[WorkloadKey, Object]) -> list[WorkloadKey]:

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
-from kschedctl.objects.kinds import NAMED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
 from kschedctl.products.deploy_tools import HELM_ACTION
@@ -17,7 +16,7 @@ from kschedctl.sources.namespacing import DefaultNamespace
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.whatif.base_revision import with_unchanged_resources
 from kschedctl.whatif.manifests import load_manifests
-from kschedctl.workloads.manifest_set import ManifestSet, record_of
+from kschedctl.workloads.manifest_set import REFERENCED_KINDS, ManifestSet, record_of
 from kschedctl.workloads.release import is_hook
 
 
@@ -39,7 +38,7 @@ def as_applied_by_helm(manifests: ManifestSet, chart: RenderedChart, cluster: Cl
 
 def _dropped_names(chart: RenderedChart) -> Iterator[SkippedObject]:
     for kind, namespace, name in chart.dropped:
-        if any(kind == named.kind for named in NAMED_KINDS):
+        if kind in REFERENCED_KINDS:
             yield SkippedObject("v1", kind, Place(), {"metadata": {"name": name, "namespace": namespace}})
 
 
