@@ -7,12 +7,13 @@ to change the PDB to `maxUnavailable: 1`. A candidate should let the drain proce
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import permutations
+from itertools import compress, islice, permutations
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.stages.pdb_wording import selected_pods
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
@@ -22,9 +23,10 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import lower_first
-from kschedctl.objects.selectors import parse_label_selector
+from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, TopLevel
+from kschedctl.objects.phrases import join_with_or, lower_first
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.selectors import Selector, parse_label_selector
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
@@ -32,7 +34,7 @@ from kschedctl.simulation.disruption_budgets import PdbState, split_by_scale
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds
-from kschedctl.workloads.workload import WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.workload import replica_count, workload_key
 
 _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-template-generation")
 """Labels that only the pods of Jobs and DaemonSets have."""
@@ -193,58 +195,75 @@ def scale_up_fix(workload: Deployment | StatefulSet, bounds: ReplicaBounds | Non
     return replace(_patch_step(FixKind.SCALE_UP, text, source, operations), scaled=workload_key(workload))
 
 
-def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
-    """Yield a fix that narrows a PDB to one workload, if other PDBs already protect all its other pods."""
-    namespace = pdb.source.namespace
-    namespace_pdbs = [other for other in api_state.all(PodDisruptionBudget) if other.namespace == namespace]
-    other_selectors = [
-        parse_label_selector(other.spec.selector) for other in namespace_pdbs if other.name != pdb.source.name
+def overlap_candidates(api_state: ApiState, pdbs: Sequence[PdbState]) -> list[ChangeStep]:
+    """Narrow a PDB that also selects the pods of another. Only if none can be narrowed, delete a redundant one."""
+    narrowings = (_narrowing(api_state, pdb) for pdb in pdbs if pdb.source.metadata.controller is None)
+    return list(filter(None, narrowings)) or list(islice(_redundant_pdb_deletions(api_state, pdbs), 1))
+
+
+def _narrowing(api_state: ApiState, pdb: PdbState) -> ChangeStep | None:
+    """Return the step that leaves a PDB only the pods which no other PDB protects, if a selector can do that."""
+    namespace_pdbs = (other for other in api_state.all(PodDisruptionBudget) if other.namespace == pdb.source.namespace)
+    rivals = [parse_label_selector(other.spec.selector) for other in namespace_pdbs if other.name != pdb.source.name]
+    pods = selected_pods(api_state, pdb)
+    is_own = [not any(rival.matches(pod.metadata.labels) for rival in rivals) for pod in pods]
+    own_workloads = {api_state.workload_of(pod) for pod in compress(pods, is_own)}
+    if not own_workloads or pdb.source.spec.selector is None:
+        return None
+
+    options = []
+    workload = api_state.ownership.workload(min(own_workloads))
+    if len(own_workloads) == 1 and isinstance(workload, Deployment | StatefulSet) and workload.spec.selector:
+        options.append((f"the pods of {workload_key(workload).in_words}", workload.spec.selector))
+    # A workload's own selector may be as wide as the PDB's, if a chart gives all its pods the same labels.
+    options += _without_rivals(pdb.source.spec.selector, rivals, pods, list(compress(pods, is_own)))
+    for description, selector in options:
+        if [parse_label_selector(selector).matches(pod.metadata.labels) for pod in pods] == is_own:
+            text = f"Narrow the selector of PDB {pdb.name} to {description}"
+            operation = add_op(to_document(selector), "spec", "selector")
+            step = _patch_step(FixKind.PDB, text, pdb.source, [operation], "the other pods keep their own PDBs")
+            return replace(step, evidence=_selector_evidence(pdb))
+    return None
+
+
+def _without_rivals(
+    selector: LabelSelector, rivals: Sequence[Selector], pods: Sequence[Pod], own_pods: Sequence[Pod]
+) -> Iterator[tuple[str, LabelSelector]]:
+    """Yield at most one described selector, which excludes the labels by which `rivals` select some of the `pods`."""
+    excluded_values = dict[str, set[str]]()
+    for rival in (rival for rival in rivals if any(rival.matches(pod.metadata.labels) for pod in pods)):
+        for rule in rival.requirements:
+            if rule.operator == "In" and not any(rule.accepts(pod.metadata.labels.get(rule.key)) for pod in own_pods):
+                excluded_values.setdefault(rule.key, set()).update(rule.values)
+                break
+    rules = [
+        LabelSelectorRequirement(key=key, operator="NotIn", values=tuple(sorted(values)))
+        for key, values in excluded_values.items()
     ]
-    pods = [pod for pod in api_state.candidate_pods(namespace, pdb.selector).values() if pdb.selects(pod)]
-    dependent_workloads = {
-        api_state.workload_of(pod)
-        for pod in pods
-        if not any(selector.matches(pod.metadata.labels) for selector in other_selectors)
-    }
-    workload = api_state.ownership.workload(dependent_workloads.pop()) if len(dependent_workloads) == 1 else None
-    if (
-        isinstance(workload, Deployment | StatefulSet)
-        and workload.spec.selector
-        and not pdb.source.metadata.controller
-    ):
-        key = WorkloadKey("PodDisruptionBudget", *object_key(pdb.source))
-        yield ChangeStep(
-            FixKind.PDB,
-            f"Narrow the selector of PDB {pdb.name} to the pods of {workload_key(workload).in_words}",
-            changes=(
-                JsonPatch(Reference(*key).path, (add_op(to_document(workload.spec.selector), "spec", "selector"),)),
-            ),
-            consequence="the other pods keep their own PDBs",
-            evidence=(SuspectField(key, "/spec/selector"),),
-        )
+    if labels := [f"{rule.key}={value}" for rule in rules for value in rule.values]:
+        narrowed = replace(selector, match_expressions=(*selector.match_expressions, *rules))
+        yield f"pods without the label {join_with_or(labels)}", narrowed
 
 
-def overlap_candidates(api_state: ApiState, pdbs: Sequence[PdbState]) -> Iterator[ChangeStep]:
-    """Narrow a PDB that also selects the pods of another, or else delete one that another makes redundant."""
-    for pdb in pdbs:
-        yield from _narrowed_selector(api_state, pdb)
+def _redundant_pdb_deletions(api_state: ApiState, pdbs: Sequence[PdbState]) -> Iterator[ChangeStep]:
+    """Yield the deletion of each PDB whose pods another protects at least as strictly, the newest first."""
     newest_first = sorted(pdbs, key=lambda pdb: pdb.source.metadata.creation_timestamp or "", reverse=True)
     for spare, kept in permutations(newest_first, 2):
-        pods = api_state.candidate_pods(spare.source.namespace, spare.selector).values()
-        is_covered = all(kept.selects(pod) for pod in pods if spare.selects(pod))
+        is_covered = all(map(kept.selects, selected_pods(api_state, spare)))
         is_as_strict = kept.expected_pods - kept.desired_healthy <= spare.expected_pods - spare.desired_healthy
         if is_covered and is_as_strict and spare.source.metadata.controller is None:
-            key = WorkloadKey("PodDisruptionBudget", *object_key(spare.source))
             source = deployment_source(spare.source)
-            step = ChangeStep(
+            yield ChangeStep(
                 FixKind.PDB,
                 f"Delete PDB {spare.name}, since {kept.name} protects the same pods",
-                changes=(Delete(Reference(*key).path),),
+                changes=(Delete(Reference("PodDisruptionBudget", *object_key(spare.source)).path),),
                 consequence=f"remove it from {source}" if source else "the other PDB still limits evictions",
-                evidence=(SuspectField(key, "/spec/selector"),),
+                evidence=_selector_evidence(spare),
             )
-            yield step
-            break
+
+
+def _selector_evidence(pdb: PdbState) -> tuple[SuspectField]:
+    return (SuspectField(workload_key(pdb.source), "/spec/selector"),)
 
 
 def _patch_step(
