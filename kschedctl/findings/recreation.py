@@ -12,10 +12,15 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding
-from kschedctl.findings.wording import option_reference
-from kschedctl.objects.phrases import lower_first
+from kschedctl.findings.subjects import ClusterInput
+from kschedctl.findings.wording import option_reference, titles_of
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.proposal import Proposal
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.simulation.records import loaded_records
+from kschedctl.simulation.store import Store
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 
 _STATELESS_KINDS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES) - {"StatefulSet"}
 """Only these get a command. A test cannot show what deleting another kind does to data, or to its users."""
@@ -29,9 +34,19 @@ _DELETION_RISKS: Final = (
 
 
 def with_recreation(
-    finding: Finding, keys: Sequence[WorkloadKey], violations_by_request: Sequence[Sequence[RuleViolation]]
+    finding: Finding,
+    keys: Sequence[WorkloadKey],
+    violations_by_request: Sequence[Sequence[RuleViolation]],
+    cluster: ClusterInput | None,
 ) -> Finding:
-    """Add how to recreate the refused objects, through their deploy tool if that works for all of them."""
+    """Add how to recreate the refused objects, through their deploy tool if that works for all of them.
+
+    That is the only advice for workloads that do not run in the `cluster`, since their live spec may be the fault.
+    """
+    live = loaded_records(cluster.session.autoscaling.loaded).store if cluster else None
+    if live is not None and all(_has_nothing_to_lose(key, live) for key in keys):
+        repair = _recreation(keys, live)
+        return replace(finding, next_step=repair.instruction, proposals=(repair,))
     tool_steps = {violation.next_step for violation in chain(*violations_by_request) if violation.is_immutable}
     uses_tool = len(tool_steps) == 1 and all(tool_steps)
     flags = " ".join(f"--delete {quote(option_reference(key))}" for key in keys)
@@ -50,6 +65,39 @@ def with_recreation(
         next_step=f"{finding.next_step}. Or {lower_first(alternative)}",
         alternative=alternative,
         proposals=(*finding.proposals, *proposals),
+    )
+
+
+def _has_nothing_to_lose(key: WorkloadKey, cluster: Store) -> bool:
+    """Return whether a workload has only unscheduled pods, and no volume would be deleted with it."""
+    workload = cluster.ownership.workload(key)
+    policy = workload.spec.persistent_volume_claim_retention_policy if isinstance(workload, StatefulSet) else None
+    if policy and policy.when_deleted == "Delete" and any(claim.spec.volume_name for claim in _claims(key, cluster)):
+        return False
+    pods = cluster.descendant_pods(key)
+    return bool(pods) and not any(pod.spec.node_name for pod in pods)
+
+
+def _claims(key: WorkloadKey, cluster: Store) -> list[PersistentVolumeClaim]:
+    """Return the PVCs that a StatefulSet's templates have created, also for replicas that it no longer has."""
+    workload = cluster.ownership.workload(key)
+    templates = workload.spec.volume_claim_templates if isinstance(workload, StatefulSet) else ()
+    prefixes = {f"{template.name}-{key.name}" for template in templates}
+    claims = (claim for claim in cluster.all(PersistentVolumeClaim) if claim.namespace == key.namespace)
+    parts = ((claim, *claim.name.rpartition("-")) for claim in claims)
+    return [claim for claim, prefix, _, ordinal in parts if prefix in prefixes and ordinal.isdecimal()]
+
+
+def _recreation(keys: Sequence[WorkloadKey], cluster: Store) -> Proposal:
+    """Propose to delete some workloads with their unbound PVCs, which a new StatefulSet would otherwise reuse."""
+    unbound = [workload_key(claim) for key in keys for claim in _claims(key, cluster) if not claim.spec.volume_name]
+    their = "their" if keys[1:] else "its"
+    names = format_names([claim.name for claim in unbound])
+    claims_text = f" and {their} unbound {'PVCs' if unbound[1:] else 'PVC'} {names}" if unbound else ""
+    return Proposal(
+        f"Delete {titles_of(keys)}{claims_text}, and then apply the manifest again",
+        f"None of {their} pods is scheduled, so none stops.",
+        deletions=[named(key) for key in (*keys, *unbound)],
     )
 
 

@@ -83,7 +83,7 @@ def test_workloads_with_one_cause_get_one_kind_of_fix():
     assert fixes_of("gate", cluster, *release)[0]["kinds"] == ["undo", "undo"]
 
 
-@pytest.mark.parametrize("command", ["gate", "gate --only-new"])
+@pytest.mark.parametrize("command", ["gate", "gate --only-new", "simulate"])
 def test_repair_of_an_immutable_field_is_not_taken_back(command):
     def database(storage_class):
         template = {"metadata": {"name": "data"}, "spec": m.CLAIM_SPEC | {"storageClassName": storage_class}}

@@ -26,7 +26,6 @@ from kschedctl.advice.sources.question_steps import (
     surge_steps,
     uncordon_steps,
 )
-from kschedctl.advice.sources.recreation_steps import recreation_steps
 from kschedctl.advice.sources.start_steps import dead_node_steps, node_name_steps, old_revision_steps, recreate_steps
 from kschedctl.advice.sources.suspect_steps import slip_steps, undo_steps
 from kschedctl.advice.sources.workload_steps import pod_steps, preemptor_steps, workload_repairs, workload_steps
@@ -66,7 +65,6 @@ SOURCES: Final = (
     StepSource(limit_range_steps, FixKind.QUOTA, has_alternatives=True),
     StepSource(stale_pod_steps, FixKind.MOVE),
     StepSource(old_revision_steps, FixKind.MOVE),
-    StepSource(recreation_steps, FixKind.EDIT, handles_refusals=True),
     StepSource(recreate_steps, FixKind.ROLLOUT),
     StepSource(dead_node_steps, FixKind.OUT_OF_SERVICE),
     StepSource(job_label_steps, FixKind.SETTING, has_alternatives=True),

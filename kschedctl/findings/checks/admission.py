@@ -21,7 +21,7 @@ from kschedctl.findings.recreation import with_recreation
 from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
-from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods, SettledCluster, SinglePod
 from kschedctl.findings.wording import kubectl_on, title_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer_tokens
@@ -204,7 +204,7 @@ class _Objection(NamedTuple):
 @runs_on(AppliedObjects)
 def refused_manifests(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report the requests of the deploy tool."""
-    return write_findings(manifests.objections, manifests.release)
+    return write_findings(manifests.objections, manifests.release, manifests.cluster)
 
 
 @runs_on(SettledCluster)
@@ -244,8 +244,10 @@ def _in_detail(finding: Finding, violations: Sequence[RuleViolation]) -> Finding
     return replace(finding, objects=(WorkloadKey(*errors[0].culprit),))
 
 
-def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet | None = None) -> Iterator[Finding]:
-    """Yield the findings about some writes. `release` has their manifests."""
+def write_findings(
+    responses: Iterable[AdmissionResponse], release: ManifestSet | None = None, cluster: ClusterInput | None = None
+) -> Iterator[Finding]:
+    """Yield the findings about some writes. `release` has their manifests, and `cluster` their live objects."""
     objections = []
     for request in (response.request for response in responses):
         violations = request.violations
@@ -259,10 +261,12 @@ def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet 
             part = request.key.kind
         stage = Stage.EVICT if part == "eviction" else Stage.APPLY
         objections.append(_Objection(request.workload, violations, part, stage, place=request.place))
-    return _findings(objections, release or ManifestSet())
+    return _findings(objections, release or ManifestSet(), cluster)
 
 
-def _findings(objections: Iterable[_Objection], release: ManifestSet) -> Iterator[Finding]:
+def _findings(
+    objections: Iterable[_Objection], release: ManifestSet, cluster: ClusterInput | None = None
+) -> Iterator[Finding]:
     """Yield one finding for the requests that one rule refuses in the same words."""
     groups: dict[Hashable, list[_Objection]] = {}
     for objection in objections:
@@ -272,7 +276,7 @@ def _findings(objections: Iterable[_Objection], release: ManifestSet) -> Iterato
             words = (*map(str, violations), part if violations[0].rule in _ABOUT_ANY_REQUEST else "")
             groups.setdefault((rule, words), []).append(objection._replace(violations=violations, part=part))
     for group in groups.values():
-        yield _finding([objection for objection in group if objection.is_sent] or group, release)
+        yield _finding([objection for objection in group if objection.is_sent] or group, release, cluster)
 
 
 def _rule_of(violation: RuleViolation) -> Hashable:
@@ -280,7 +284,7 @@ def _rule_of(violation: RuleViolation) -> Hashable:
     return violation.rule, violation.culprit, violation.is_certain, sentence
 
 
-def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
+def _finding(objections: Sequence[_Objection], release: ManifestSet, cluster: ClusterInput | None) -> Finding:
     first = objections[0]
     violation = first.violations[0]
     check = registered_check(violation.rule)
@@ -314,7 +318,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
         proposals=_proposals(first, subjects),
     )
     if _are_immutable(objections):
-        finding = with_recreation(finding, subjects, [objection.violations for objection in objections])
+        finding = with_recreation(finding, subjects, [objection.violations for objection in objections], cluster)
     origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
 
