@@ -178,7 +178,7 @@ def _is_meant_for_tainted_nodes(context: FixContext, taint: Taint) -> bool:
     selects_by_label = selects_pool(context.spec) or selects_value(context.spec, taint.value)
     if is_system_taint(taint.key) and not selects_by_label:
         return False
-    own = context.own if selects_by_label else _own_nodes_anywhere(context)
+    own = context.own_without_typos if selects_by_label else _own_nodes_anywhere(context)
     nodes = _likeliest_nodes(context, own)
     return bool(nodes) and all(str(taint) in map(str, node.spec.taints) for node in nodes)
 

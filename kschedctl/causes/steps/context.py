@@ -11,17 +11,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
+import msgspec
 import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.near_misses import Vocabulary, near_misses
-from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.json_patch import apply_patch, to_document
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
@@ -94,6 +96,15 @@ class FixContext:
     def own(self) -> OwnNodes:
         """The nodes that the pod is meant for."""
         return own_nodes(self.record.pod, self.nodes, self.cluster.objects.find)
+
+    @cached_property
+    def own_without_typos(self) -> OwnNodes:
+        """The nodes that the pod is meant for, as it would select them with the likely typos corrected."""
+        corrections = () if self.own.selected else self.typo_steps("nodeSelector", "affinity/nodeAffinity")
+        if not corrections:
+            return self.own
+        document = apply_patch(self.document, chain.from_iterable(pod_patches(corrections)))
+        return own_nodes(msgspec.convert(document, Pod), self.nodes, self.cluster.objects.find)
 
     @cached_property
     def _typos(self) -> CandidateSteps:
