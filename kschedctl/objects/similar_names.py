@@ -37,3 +37,15 @@ def is_similar(name: str, other_name: str) -> bool:
     if prefix != other_prefix:
         return short_name == other_short_name
     return closest_name(short_name, [other_short_name]) is not None
+
+
+def is_other_form(name: str, other_name: str) -> bool:
+    """Return whether one name is the other with further words, or with initials written out.
+
+    A chart's prefix and Kustomize's hash do that: `web-config` becomes `shop-web-config` or `web-config-7h8k9`.
+    """
+    short, full = sorted((name.split("-"), other_name.split("-")), key=len)
+    initials = "".join(word[:1] for word in full)
+    abbreviations = [word for word in short if word not in full]
+    is_shortened = len(abbreviations) < len(short) < len(full)
+    return is_shortened and all(len(word) > 1 and word in initials for word in abbreviations)

@@ -20,14 +20,16 @@ from msgspec import Struct
 from kschedctl.causes.steps.suspect import Suspect, SuspectField, Tokens, field_label, value_text
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
-from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
+from kschedctl.objects.json_patch import add_op, pointer, pointer_tokens, remove_op, replace_op
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kueue import ClusterQueue
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import Quantity, parse_quantity
-from kschedctl.objects.references import ObjectNames
-from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.objects.references import ObjectNames, required_references
+from kschedctl.objects.similar_names import closest_name, is_other_form, is_similar
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
@@ -36,6 +38,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
 _KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
+_LISTED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
 _LABEL_MAPS: Final = ("nodeSelector", "matchLabels", "nodeLabels")
 _POD_AND_NAMESPACE_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
 _GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -111,22 +114,52 @@ class Vocabulary:
             return {queue.spec.cohort_name for queue in queues if queue.name != owner_name} - {""}
         if field == "nodeName":
             return set(self._session.cluster.nodes.names)
-        if field == "serviceAccountName":
-            return self._service_account_names(namespace)
         if field == "namespaces":
             return self._object_names("namespace", namespace)
         if field.endswith("Name"):
-            noun = field.removesuffix("Name")
-            return self._object_names(_KIND_BY_NOUN.get(noun, noun), namespace)
+            kind = _kind_name(field)
+            names_of_kind = self._listed_names if kind in _LISTED_KINDS else self._object_names
+            return names_of_kind(kind, namespace)
         return None
 
-    def _service_account_names(self, namespace: str) -> set[str]:
-        """Return a namespace's ServiceAccounts, which the input keeps only as `Kind/name` entries of ObjectNames."""
+    def meant_name(self, field: str, name: str, owner: WorkloadKey) -> str | None:
+        """Return the name that a dangling reference probably means.
+
+        That is a similar one, or else another form of it that the release defines and none of its pods uses.
+        """
+        names = self.names(field, owner.namespace, owner.name) or set()
+        if name in names:
+            return None
+        kind = _kind_name(field).lower()
+        unused = {
+            unused_name
+            for namespace, unused_kind, unused_name in self._unused_objects
+            if unused_kind.lower() == kind and namespace in ("", owner.namespace) and is_other_form(name, unused_name)
+        }
+        return closest_value(name, names) or (unused.pop() if len(unused) == 1 else None)
+
+    @cached_property
+    def _unused_objects(self) -> set[tuple[str, str, str]]:
+        """The namespace, kind and name of each added object that none of the added pods refers to."""
+        used = set[str]()
+        defined = set[tuple[str, str]]()
+        for obj in self._added:
+            if isinstance(obj, (Pod, *WORKLOAD_TYPES)):
+                spec = obj.spec if isinstance(obj, Pod) else pod_template(obj).spec
+                used.update(_written_references(spec), (f"PersistentVolumeClaim/{name}" for name in spec.claim_names))
+                used.update((f"PriorityClass/{spec.priority_class_name}", f"RuntimeClass/{spec.runtime_class_name}"))
+            references = obj.names if isinstance(obj, ObjectNames) else [f"{type(obj).__name__}/{obj.name}"]
+            defined.update((obj.metadata.namespace, reference) for reference in references)
+        parts = ((namespace, reference.partition("/")) for namespace, reference in defined if reference not in used)
+        return {(namespace, kind, name) for namespace, (kind, _, name) in parts}
+
+    def _listed_names(self, kind_name: str, namespace: str) -> set[str]:
+        """Return the names of a kind that the input keeps only as `Kind/name` entries of ObjectNames."""
         references: list[str] = []
         for obj in (*self._session.cluster.objects.all(ObjectNames).values(), *self._added):
             if isinstance(obj, ObjectNames) and obj.metadata.namespace in ("", namespace):
                 references += obj.names
-        prefix = "ServiceAccount/"
+        prefix = f"{kind_name}/"
         return {reference.removeprefix(prefix) for reference in references if reference.startswith(prefix)}
 
     def _object_names(self, kind_name: str, namespace: str) -> set[str] | None:
@@ -152,6 +185,12 @@ class Vocabulary:
         )
 
 
+def _kind_name(field: str) -> str:
+    """Return the kind that a field such as `claimName` refers to."""
+    noun = field.removesuffix("Name")
+    return _KIND_BY_NOUN.get(noun, noun[:1].upper() + noun[1:])
+
+
 def _by_key(items: Iterable[tuple[str, str]]) -> _ValuesByKey:
     """Collect the distinct values of each key from `(key, value)` pairs."""
     values: dict[str, set[str]] = {}
@@ -162,7 +201,20 @@ def _by_key(items: Iterable[tuple[str, str]]) -> _ValuesByKey:
 
 def near_misses(owner: WorkloadKey, spec: Struct, prefix: Tokens, vocabulary: Vocabulary) -> list[Suspect]:
     """Return a correction for each value that is nearly right. `prefix` is the path of `spec` in its owner."""
-    return list(_TypoFinder(owner, vocabulary).check_struct(spec, prefix))
+    finder = _TypoFinder(owner, vocabulary)
+    suspects = list(finder.check_struct(spec, prefix))
+    # The fields that name ConfigMaps and Secrets are not part of the struct.
+    for reference, path in _written_references(spec).items():
+        kind, _, name = reference.partition("/")
+        if kind != "ServiceAccount":
+            tokens = (*prefix, *pointer_tokens(path)[1:])
+            suspects += finder.check_reference(name, f"{kind}Name", f"the {kind}'s name", tokens)
+    return suspects
+
+
+def _written_references(spec: Struct) -> dict[str, str]:
+    """Return what the pod spec of a manifest refers to, as `Kind/name`, with the field of each."""
+    return required_references(spec.written) if isinstance(spec, ManifestPodSpec) else {}
 
 
 class _TypoFinder(Struct, frozen=True):
@@ -203,10 +255,14 @@ class _TypoFinder(Struct, frozen=True):
         elif field in ("value", "values") and getattr(parent, "key", None):
             yield from self._check_rule_value(value, parent, path)
         else:
-            existing_names = self.vocabulary.names(field, self.owner.namespace, self.owner.name)
-            corrected = closest_value(value, existing_names or ())
-            if corrected:
-                yield self._correction(f"Change {field} from {value} to {corrected}", path, value, corrected)
+            yield from self.check_reference(value, field, field, path)
+
+    def check_reference(self, name: str, field: str, subject: str, path: Tokens) -> Iterator[Suspect]:
+        """Check the `name` in a `field` such as `claimName`, which the instruction calls `subject`."""
+        if corrected := self.vocabulary.meant_name(field, name, self.owner):
+            suspect = self._correction(f"Change {subject} from {name} to {corrected}", path, name, corrected)
+            note = "" if closest_value(name, [corrected]) else "the release defines that one, but no pod uses it"
+            yield msgspec.structs.replace(suspect, note=note)
 
     def _check_rule_value(self, value: str, rule: Struct, path: Tokens) -> Iterator[Suspect]:
         """Check one value of a toleration or a match expression against the values that exist for the rule's key."""
