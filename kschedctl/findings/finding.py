@@ -156,6 +156,8 @@ class Finding(Struct, frozen=True):
         proposals: `next_step` as alternative changes. One that passes its test becomes a fix.
         can_change: Which answer it could reverse, if it is an unknown.
         nothing_evaluated: Whether it is an unknown about manifests from which no pod was derived.
+        is_about_update: Whether the manifests of its objects are refused only for how they differ from the live ones.
+        instead_of_update: If its live objects are not the release's own, the advice on a refused update of them.
     """
 
     check: CheckDefinition
@@ -176,6 +178,8 @@ class Finding(Struct, frozen=True):
     proposals: tuple[Proposal, ...] = ()
     can_change: ChangeableAnswer = "both"
     nothing_evaluated: bool = False
+    is_about_update: bool = False
+    instead_of_update: str = ""
 
     @property
     def full_message(self) -> str:

@@ -43,6 +43,7 @@ def with_recreation(
 
     That is the only advice for workloads that do not run in the `cluster`, since their live spec may be the fault.
     """
+    finding = replace(finding, is_about_update=True)
     live = loaded_records(cluster.session.autoscaling.loaded).store if cluster else None
     if live is not None and all(_has_nothing_to_lose(key, live) for key in keys):
         repair = _recreation(keys, live)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cache
 from importlib import import_module
@@ -133,11 +133,21 @@ def prominence_of(check_id: str) -> Prominence:
 def run_checks(*subjects: Subject) -> list[Finding]:
     """Return the findings about the subjects and their parts."""
     findings = [finding for subject in subjects for finding in _run_checks_on(subject)]
+    findings = list(_without_advice_on_foreign_objects(findings))
     # A setting that refuses a workload is not reported again for its pods.
     refused = [_cause_of(finding) for finding in findings if finding.check.stage is Stage.APPLY and finding.settings]
     return [
         finding for finding in findings if finding.check.stage is not Stage.CREATE or _cause_of(finding) not in refused
     ]
+
+
+def _without_advice_on_foreign_objects(findings: Sequence[Finding]) -> Iterator[Finding]:
+    """Replace the advice to match or delete a live object, if that object only shares its name with a manifest."""
+    collisions = (finding for finding in findings if finding.instead_of_update)
+    advice_by_object = {key: finding.instead_of_update for finding in collisions for key in finding.objects}
+    for finding in findings:
+        advice = next(filter(None, map(advice_by_object.get, finding.objects)), "") if finding.is_about_update else ""
+        yield replace(finding, next_step=advice, alternative="", proposals=()) if advice else finding
 
 
 def _cause_of(finding: Finding) -> object:

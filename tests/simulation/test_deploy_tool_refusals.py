@@ -56,6 +56,20 @@ def test_helm_adopts_only_its_own_objects(findings, annotations, expected):
     assert findings([*CLUSTER, live], [labeled(deployment("api", 0), CHART)]) == expected
 
 
+@pytest.mark.parametrize(("annotations", "is_foreign"), [(MANAGED, False), ({}, True)])
+def test_object_of_another_owner_is_not_deleted_for_an_immutable_field(ask, annotations, is_foreign):
+    live = annotated(deployment("api", 0), annotations)
+    live["metadata"]["uid"] = "1"
+    manifest = labeled(deployment("api", 0), CHART)
+    manifest["spec"]["selector"] = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
+
+    exit_code, report = ask(SIMULATE, cluster=[*CLUSTER, live], chart=[manifest])
+
+    (refusal,) = (caveat for caveat in report["cluster"]["caveats"] if caveat["code"] == "apply-rejected")
+    assert exit_code == 1
+    assert ("another name" in refusal["nextStep"], not refusal["proposals"]) == (is_foreign, is_foreign)
+
+
 @pytest.mark.parametrize(
     ("labels", "volumes", "expected"), [(CHART, VOLUMES, []), ({}, [], []), (CHART, [], ["helm-wait-times-out"])]
 )

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, filterfalse, repeat
 
+from msgspec.structs import replace
+
 from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.errors import Place
 from kschedctl.findings.checks.deploy_tools import (
@@ -119,13 +121,18 @@ def _located(manifests: ManifestSet) -> Iterator[tuple[TopLevel, Place]]:
 
 def _not_adopted(key: WorkloadKey, evidence: str, helm: HelmRun | None) -> Finding:
     """Only a run of Helm whose flags are known is certain to lack --take-ownership."""
-    return OBJECT_EXISTS.finding(
+    finding = OBJECT_EXISTS.finding(
         f"{title_of(key)} already exists, and Helm refuses an object that it does not manage",
         [key],
         weight=blocker_if(helm is not None and helm.takes_ownership is False),
         evidence=[evidence],
         next_step="Give it another name in the chart. Or deploy with --take-ownership to overwrite the live one",
     )
+    advice = (
+        f"Give {title_of(key)} another name in the chart, or use another release name or namespace. "
+        "The live one is not part of this release. To take it over, match that field and deploy with --take-ownership"
+    )
+    return replace(finding, instead_of_update=advice)
 
 
 def _other_release(key: WorkloadKey, owner: HelmOwner | None, helm: HelmRun | None) -> Iterator[Finding]:
