@@ -96,7 +96,7 @@ def compare(
     manifests: Annotated[
         list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests to apply in both runs.")
     ] = None,
-    anew: Annotated[
+    reschedules_running: Annotated[
         bool, typer.Option("--anew", help="Also reschedule running pods in both runs, in order of age.")
     ] = False,
     preemption: AllowPreemption = True,
@@ -133,7 +133,7 @@ def compare(
         request = ComparisonQuestion(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),
             labels=run_labels,
-            anew=anew,
+            anew=reschedules_running,
             preemption=preemption,
         )
         stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""

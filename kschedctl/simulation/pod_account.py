@@ -130,7 +130,7 @@ _OPEN_ACCOUNT: Final[ContextVar[PodAccount | None]] = ContextVar("open_account",
 
 
 def account_for_pods(api_state: ApiState) -> None:
-    """Add a settled simulation to the open account, if there is one. A fork is a trial, and frees nothing for good."""
+    """Add a settled simulation to the open account, if there is one. A fork is undone, so it frees no capacity."""
     if api_state.journal is None and (account := _OPEN_ACCOUNT.get()) is not None:
         account.add(api_state)
 

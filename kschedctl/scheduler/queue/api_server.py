@@ -242,7 +242,7 @@ class ApiServer:
             heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid))
 
     def cancel_terminations(self, pod_keys: Container[str]) -> None:
-        """Keep terminating pods for good, as if their kubelet did not work."""
+        """Keep terminating pods permanently, as if their kubelet did not work."""
         self.terminations[:] = [termination for termination in self.terminations if termination.key not in pod_keys]
         heapify(self.terminations)
 

@@ -205,7 +205,7 @@ def _end_previous_runs(api_state: ApiState, cron_job: CronJob) -> None:
         api_state.notes.append(f"{key}: the next run waits for one that cannot start, until that is deleted (Forbid)")
     elif pods:
         api_state.notes.append(f"{key}: the next run takes the place of the running one ({policy})")
-    if pods and not ending_pods:  # the next run never starts beside them, so it is tried in the place of one
+    if pods and not ending_pods:  # the next run never starts beside them, so it replaces the last run
         ending_pods = [pod for pod in pods if pod.metadata.controller == pods[-1].metadata.controller]
     for pod in ending_pods:
         api_state.delete_pod(pod, shutdown_mode(api_state, pod) if policy == "Replace" else ShutdownMode.IMMEDIATE)

@@ -155,7 +155,7 @@ def _as_ready(pod: Pod) -> Pod:
 def _replace_elsewhere(
     world: ApiState, node: Node | None, pods: Sequence[Key], resumed: Container[WorkloadKey]
 ) -> None:
-    """Evict pods for good, even those that are stuck terminating. A node that is down takes none back."""
+    """Remove pods at once, even those that are stuck terminating. No replacement goes to a node that is down."""
     is_down = node is not None and node.is_down
     if node and is_down:
         world.put(replace(node, spec=replace(node.spec, unschedulable=True)))

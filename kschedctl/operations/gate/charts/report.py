@@ -73,7 +73,7 @@ def _with_fixes(
 
 
 class _Templates:
-    """Points at the templates of a chart, since nobody can open a line of the rendered manifests."""
+    """Points at the templates of a chart, since the rendered manifests are not files that a user can open."""
 
     def __init__(self, session: ChartSession, scenario: ScenarioResult) -> None:
         self._session = session
