@@ -6,6 +6,7 @@ import errno
 import traceback
 from collections.abc import Callable, Sequence
 from enum import IntEnum
+from itertools import groupby
 from typing import Any, Final
 
 import typer
@@ -68,10 +69,11 @@ def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
 
 def _print_error(error: KschedError) -> None:
     problems = problems_of(error)
-    for problem in problems[:_MAX_PROBLEMS]:
-        print_stderr(str(problem), "error")
-        if problem.hint:
-            print_stderr(problem.hint, "hint")
+    for hint, same_hint in groupby(problems[:_MAX_PROBLEMS], key=lambda problem: problem.hint):
+        for problem in same_hint:
+            print_stderr(str(problem), "error")
+        if hint:
+            print_stderr(hint, "hint")
     if (omitted_count := len(problems) - _MAX_PROBLEMS) > 0:
         print_stderr(f"{omitted_count} more problems in the input", "error")
 

@@ -40,6 +40,12 @@ PLACE = Place("pod.yaml", 2, 14, "spec.nodeName")
             id="several, and a line break that an input has brought",
         ),
         pytest.param(
+            InputErrors([InputError("one", hint="a"), InputError("two", hint="a"), InputError("three", hint="b")]),
+            2,
+            "error: one\nerror: two\nhint: a\nerror: three\nhint: b\n",
+            id="a shared hint is printed once",
+        ),
+        pytest.param(
             InputErrors([InputError(str(i)) for i in range(60)]),
             2,
             "".join(f"error: {i}\n" for i in range(50)) + "error: 10 more problems in the input\n",
