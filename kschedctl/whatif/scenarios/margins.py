@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from itertools import filterfalse
 from typing import Final, Literal
 
@@ -17,10 +17,13 @@ from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.quantity import ZERO
+from kschedctl.objects.selectors import matches_required_node_affinity
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.own_nodes import is_in_service
 from kschedctl.whatif.replica_nodes import is_replica
 from kschedctl.whatif.risks.contest import Contest
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains, pending_first
@@ -218,6 +221,7 @@ class _LossSearch:
         self._impact = impact = reach.impact
         self._before = LossTrials(impact.before.simulator, tolerance, reach)
         self._after = LossTrials(impact.after.simulator, tolerance, reach)
+        self._is_zone_loss = bool(tolerance.zones)
         self._earlier: dict[LostUnits, LossMeasurement] = {}
         self._lacked_pods = {pod.workload for pod in impact.before.tasks if pod.pending}
         self._lacked_pods.update(pod.workload for pod in impact.after.not_created)
@@ -228,9 +232,10 @@ class _LossSearch:
         with self._after.trial(loss) as trial:
             outcome = self._after.measure(loss, trial)
             contest = Contest(trial)
-            harms_by_victim = {key: self._harms_of(key, outcome, contest) for key in outcome.causes}
-            harms = self._unexplained(loss, outcome, set[LossHarm]().union(*harms_by_victim.values()))
             pods = by_workload(pending_first(trial.unscheduled))
+            pinned = {key for key, (pod, *_) in pods.items() if self._selects_only_lost_node(pod, trial)}
+            harms_by_victim = {key: self._harms_of(key, outcome, contest, pinned) for key in outcome.causes}
+            harms = self._unexplained(loss, outcome, set[LossHarm]().union(*harms_by_victim.values()))
             obstacles = {
                 key: loss_obstacle(pods[key][0], trial) for key, own in harms_by_victim.items() if own & harms
             }
@@ -239,13 +244,22 @@ class _LossSearch:
             harms = {harm for harm in harms if self._is_worse_in_most_orders(loss, harm)}
         return {key: obstacle for key, obstacle in obstacles.items() if harms_by_victim[key] & harms}
 
-    def _harms_of(self, key: WorkloadKey, outcome: LossMeasurement, contest: Contest) -> set[LossHarm]:
+    def _selects_only_lost_node(self, pod: TrackedPod, trial: SimulationResult) -> bool:
+        """Return whether a node loss leaves no node for the nodeSelector and node affinity of a new workload."""
+        if self._is_zone_loss or pod.workload not in self._impact.added:
+            return False
+        nodes = filter(is_in_service, trial.api_state.nodes)
+        return not any(matches_required_node_affinity(pod.pod.spec, node) for node in nodes)
+
+    def _harms_of(
+        self, key: WorkloadKey, outcome: LossMeasurement, contest: Contest, pinned: Container[WorkloadKey]
+    ) -> set[LossHarm]:
         """Return the shortages that hit a workload, and the workload itself if no order of events would spare it."""
         if key in self._lacked_pods:
             return set()
         shortages: set[LossHarm] = {harm for harm in outcome.causes[key] if isinstance(harm, ResourceShortage)}
-        if key in self._impact.added and not shortages:
-            return set()  # a new workload that is tied to its node or zone, as by a volume, never had that margin
+        if key in self._impact.added and not (shortages or key in pinned):
+            return set()  # a new workload that is tied to a zone, or by a volume, never had that margin
         stake = contest.stakes.get(key)
         return shortages if stake and stake.most >= stake.wanted else {*shortages, outcome.owners[key]}
 
