@@ -85,6 +85,7 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         key_figures=[] if subject.overview else [*simulate_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
         screen_blocks=list(_screen_blocks(report, is_overview=subject.overview is not None)),
+        ends_with_notes=True,
     )
     diagnosed = with_diagnostic(layout, subject, answer, context)
     return with_notes(diagnosed, main_notes(report), deletion_notes(report))

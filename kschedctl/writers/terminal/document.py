@@ -210,17 +210,28 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
     yield from _head(replace(document, verdict=headline), display, medium)
     if table := document.diagnostic.table:
         yield from _spaced_block(_shortened(replace(table, limits={}), limits.table_rows), display, medium)
-    yield from _spaced_passages(screen_passages(document.diagnostic, width, limits, display.wide_command), display)
+    above_tables, below_tables = _around_tables(document.diagnostic, ends_with_notes=document.ends_with_notes)
+    yield from _spaced_passages(screen_passages(above_tables, width, limits, display.wide_command), display)
     for block in blocks_for_medium(
         document.blocks if document.screen_blocks is None else document.screen_blocks, medium
     ):
         is_asked_for = document.screen_blocks is None  # an option such as --node asks for more than a screen
         yield from _spaced_block(block if is_asked_for else _shortened(block, limits.entries), display, medium)
+    yield from _spaced_passages(screen_passages(below_tables, width, limits, display.wide_command), display)
     changes = document.changes
     if changes[1:] and len("; ".join(changes)) > _MAX_CHANGES_LINES * width:
         changes = [plural(len(changes), "change")]
     # Commands and -o wide have the full node names, so the one row of the footer need not explain the short ones.
     yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide" if document.header_line else "")
+
+
+def _around_tables(diagnostic: Diagnostic, *, ends_with_notes: bool) -> tuple[Diagnostic, Diagnostic]:
+    """Split a diagnostic into what precedes the command's tables and what follows them."""
+    if not ends_with_notes:
+        return diagnostic, Diagnostic()
+    # A screen has one next step, which is that of a note only if there is no other.
+    notes = [replace(note, step=None) if diagnostic.steps else note for note in diagnostic.notes]
+    return replace(diagnostic, notes=()), Diagnostic(notes=notes)
 
 
 def _shortened(block: RenderableBlock, max_entries: int) -> RenderableBlock:
