@@ -156,13 +156,21 @@ class ContainerState(KubeObject, frozen=True):
 
 
 class ContainerStatus(KubeObject, frozen=True):
-    """A container's actual resources, and why it waits or has ended."""
+    """A container's actual resources, and why it waits or has ended.
+
+    Only a crash loop keeps its `restart_count`, so that healthy replicas stay equivalent.
+    """
 
     name: str = ""
     resources: ResourceRequirements | None = None
     allocated_resources: ResourceList = {}
     state: ContainerState | None = None
     last_state: ContainerState = ContainerState()
+    restart_count: Int32 = 0
+
+    def __post_init__(self) -> None:
+        if self.restart_count and self.waiting_reason != "CrashLoopBackOff":
+            force_setattr(self, "restart_count", 0)
 
     @property
     def is_running(self) -> bool:

@@ -57,6 +57,7 @@ class PodsInState(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[str], doc("The first 50 of their nodes.")]
     node_count: Annotated[int, doc("The number of their nodes.")]
     zones: Annotated[list[str], doc("The zones of those nodes.")]
+    restarts: Annotated[int, doc("The most restarts of a container in CrashLoopBackOff. 0 if not known.")] = 0
 
 
 class RevisionDifference(ReportObject, frozen=True):

@@ -85,16 +85,23 @@ def _predicate(risks: Sequence[WorkloadRisk]) -> str:
     return f"{'probably ' * (first.likelihood == 'likely')}{for_several if risks[1:] else for_one}"
 
 
-def _is_crash_looping(entry: Blocked | None) -> bool:
-    return {pods.state for pods in entry.facts.pods} == {"CrashLoopBackOff"} if entry and entry.facts else False
+def _extent(entries: Sequence[Blocked | None]) -> str:
+    """Say how long workloads have been stuck. A crash loop may only show the time since its last crash."""
+    facts = [entry.facts for entry in entries if entry and entry.facts]
+    if len(facts) < len(entries):
+        return ""
+    seconds = min(workload.stuck_seconds or 0 for workload in facts)
+    pods = [group for workload in facts for group in workload.pods]
+    if seconds >= _MAX_CRASH_CYCLE_SECONDS or {group.state for group in pods} != {"CrashLoopBackOff"}:
+        return format_duration(seconds) if seconds else ""
+    restarts = max(group.restarts for group in pods)
+    return plural(restarts, "restart") if restarts and not facts[1:] else ""
 
 
 def _present_state(report: Check, risks: Sequence[WorkloadRisk]) -> str:
     """Say how workloads are stuck, and for how long all of them have been."""
     entries = list(map(stuck_entries(report).get, (risk.workload for risk in risks)))
-    seconds = min(entry.facts.stuck_seconds or 0 if entry and entry.facts else 0 for entry in entries)
-    is_since_last_crash = seconds < _MAX_CRASH_CYCLE_SECONDS and all(map(_is_crash_looping, entries))
-    age = f" ({format_duration(seconds)})" if seconds and not is_since_last_crash else ""
+    age = f" ({extent})" if (extent := _extent(entries)) else ""
     first = risks[0]
     if Staleness.of(entries[0]).is_abandoned:
         return f"never started{age}"

@@ -78,6 +78,10 @@ def _rows(key: WorkloadKey, pods: Sequence[Pod], store: Store) -> list[PodsInSta
                 nodes=nodes[:_MAX_NAMES],
                 node_count=len(nodes),
                 zones=zones_of(nodes_by_name[name] for name in nodes),
+                restarts=max(
+                    (status.restart_count for pod in members for status in pod.status.all_container_statuses),
+                    default=0,
+                ),
             )
         )
     return sorted(rows, key=lambda row: row.state == "Ready")
