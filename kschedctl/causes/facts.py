@@ -129,7 +129,7 @@ class Origins(Struct, frozen=True):
         daemon_set: The DaemonSet that pins the pod to a node, if any.
         outlives_template: Whether the pod exists, and its StatefulSet would not replace it after a template change.
         already_cordoned: The nodes whose cordon is not simulated.
-        has_controller: Whether the pod stands for the pods of a workload.
+        stands_for_replicas: Whether the pod stands for the pods of a workload.
         scope: A phrase for the nodes where the pod belongs, such as `in pool gpu`, if one is known.
         observed: For the reported obstacles, a clause that says what the pod needs and what the nodes have.
         bystanders: The nodes to ignore because taints reserve them for other pods. See `bystanders.py`.
@@ -140,7 +140,7 @@ class Origins(Struct, frozen=True):
     by_cause: dict[Cause, Origin] = {}
     daemon_set: NamedObject | None = None
     outlives_template: bool = False
-    has_controller: bool = False
+    stands_for_replicas: bool = False
     already_cordoned: frozenset[str] = frozenset()
     scope: str = ""
     observed: dict[Cause, str] = {}

@@ -195,7 +195,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
             volume = next((limit for limit in self.limit_origins if limit.bound_claim), None)
             if volume and reason.max_allocatable == 0 and len(reason.nodes) < len(self.narrowing.all_nodes):
                 return f"{volume.demand}, and no node it can use there has {reason.cause.key}"
-            subject = "each pod" if self.origins.has_controller else "it"
+            subject = "each pod" if self.origins.stands_for_replicas else "it"
             after_loss = any(remark.code == "RemovedNodes" for remark in self.surroundings)
             return shortage_clause(reason, nodes, origin.demand or f"{subject} requests", after_loss=after_loss)
         if not origin.demand:

@@ -1,14 +1,18 @@
 """A summary says what happens, and agrees with the rest of its report."""
 
 import json
+import re
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from kschedctl.objects.pod import ContainerStatus
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.check_clusters import app, running
+from tests.support.input_files import write_list
 from tests.support.own_nodes import UNREACHABLE, pool_node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -141,9 +145,52 @@ def test_plan_says_that_it_removes_the_last_node_of_a_zone():
     assert "remains in zone b" in " ".join(screen.split())
 
 
-def test_crash_loop_is_not_dated_by_its_last_crash():
+@pytest.mark.parametrize(("restarts", "state"), [(0, "is down"), (557, "is down (557 restarts)")])
+def test_crash_loop_is_not_dated_by_its_last_crash(restarts, state):
     deployment, replica_set = s.deployment("web")
     pod = s.pod("web-1", replica_set, age=YEAR, waiting="CrashLoopBackOff", phase="Running")
     pod["status"]["conditions"] = [s.condition("Ready", "False", "ContainersNotReady", age=1)]
-    screen = cli.ask("check -j1 --no-fixes", [*s.BASE, deployment, replica_set, pod, ABANDONED]).stdout
-    assert "shop/web is down\n" in screen
+    pod["status"]["containerStatuses"][0]["restartCount"] = restarts
+    dump = write_list("dump.json", [*s.BASE, deployment, replica_set, pod, ABANDONED])
+    cli.run("snapshot", "convert", dump, "--to", "snapshot", "-o", "snapshot.json")
+    for cluster in (dump, "snapshot.json"):
+        assert f"shop/web {state}\n" in cli.run("check", "-j1", "--no-fixes", "-c", cluster).stdout
+
+
+def test_restarts_of_a_running_container_are_not_kept():
+    assert msgspec.convert({"restartCount": 3, "state": {"running": {}}}, ContainerStatus).restart_count == 0
+
+
+@pytest.mark.parametrize(
+    ("target", "subject"), [("pod/web-5d4f-0", "it"), ("deployment/web", "each pod"), ("", "each pod")]
+)
+def test_request_is_that_of_what_was_asked_about(target, subject):
+    cluster = [m.node("a1"), *app("low", "a1", cpu=2000), *app("web", "", "", cpu=3000)]
+    report = cli.ask_json(f"explain {target} -n shop --no-fixes", cluster).report
+    assert report["blocked"][0]["cause"]["text"].startswith(f"{subject} requests 3 cpu")
+
+
+def test_notes_of_a_simulation_follow_its_victims():
+    cluster = [m.node("a1"), m.node("b1", cpu=2000), m.priority_class("urgent", 1000), *app("web", "a1", cpu=2000)]
+    screen = cli.ask("simulate", [*cluster, m.pdb("nothing", maxUnavailable=1)], [urgent(1, 3000)]).stdout
+    assert screen.index("Note:") > screen.index("PREEMPTED")
+
+
+@pytest.mark.parametrize(("cpu", "figures"), [(2000, ["+100%", ">200%"]), (500, [])])
+def test_each_pool_has_a_growth_figure_or_none_does(cpu, figures):
+    cluster = [pool_node("a1"), pool_node("b1", "other"), *app("web", "a1", cpu=cpu), *app("api", "b1")]
+    assert re.findall(r"cpu \((.\d+%)\)", cli.ask("capacity", cluster).stdout) == figures
+
+
+def test_estimate_of_growth_stands_in_for_its_doubt_outside_strict_mode():
+    cluster = [*s.BASE, *app("web", "a1")]
+    screen = cli.ask("plan --grow 100% -j1", cluster).stdout
+    assert ("is estimated" in screen, "Uncertain" in screen) == (True, False)
+    assert "replicas-not-applied" in cli.ask("plan --grow 100% -j1 --strict-caveats", cluster, exit_codes=(2,)).stdout
+
+
+def test_new_workload_on_one_node_loses_a_margin_and_passes_in_strict_mode():
+    release = [m.deployment("api", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "a1"}))]
+    cluster = [*s.BASE, m.node("a9"), *app("web", "a1")]
+    report = cli.ask_json("gate --strict-caveats", cluster, release, exit_codes=(0,)).report
+    assert [margin["kind"] for margin in report["scenarios"][0]["impact"]["lostMargins"]] == ["node"]

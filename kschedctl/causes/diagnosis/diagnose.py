@@ -151,7 +151,7 @@ def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: Obj
         by_cause=origin_by_cause,
         daemon_set=daemon_set,
         outlives_template=_outlives_template(pod, objects),
-        has_controller=controller is not None,
+        stands_for_replicas=controller is not None,
     )
 
 

@@ -141,6 +141,7 @@ def _yes(
     minor_doubts = [doubt for doubt in doubts if subject.is_observed or doubt.code in subject.minor_doubts]
     doubts = [doubt for doubt in doubts if doubt not in minor_doubts]
     is_qualified = subject.is_qualified or bool(minor_doubts)
+    minor_doubts = [doubt for doubt in minor_doubts if doubt.message not in subject.stated_doubts]
     # An unknown that could only have reversed a no needs neither the headline nor a step.
     notes = [replace(note, summary="", next_step="") if note.can_change == "no" else note for note in notes]
     main_caveat = next(iter(doubts or [note for note in notes if note.summary and not note.accepted]), None)

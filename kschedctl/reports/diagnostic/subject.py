@@ -105,6 +105,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
         is_qualified: Whether a yes gets `!` in place of a check mark.
         is_observed: Whether `result` only states what the input has, so that all doubts are listed below it.
         minor_doubts: The ids of the doubts that hardly bear on a yes, and are listed below its headline.
+        stated_doubts: The messages of those among them that the `warnings` cover, so that a yes need not list them.
         allows_for_missing_pods: Whether a yes still means something if the input lacks pods.
         steps: The command's own next steps. They follow the fixes and the advice of the cause.
         failures: What fails without blocking a workload, such as an expectation about utilization.
@@ -126,6 +127,7 @@ class ScreenSubject(Struct, frozen=True, kw_only=True):
     is_qualified: bool = False
     is_observed: bool = False
     minor_doubts: Sequence[str] = ()
+    stated_doubts: Sequence[str] = ()
     allows_for_missing_pods: bool = False
     steps: Sequence[NextStep] = ()
     failures: Sequence[Statement] = ()

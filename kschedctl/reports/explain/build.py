@@ -95,10 +95,13 @@ class ReportHeader(Struct, frozen=True):
     cluster: ClusterSummary
 
 
-def _symptom(decision: Decision, reasons: list[ReasonGroup]) -> BlockCause:
+def _symptom(decision: Decision, reasons: list[ReasonGroup], pod: PodSummary) -> BlockCause:
     from kschedctl.causes.diagnosis.diagnose import find_symptom, trace_origins  # only a failure needs it
 
-    return find_symptom(decision, reasons, trace_origins(reasons, decision.pod.pod, decision.cluster.objects))
+    origins = trace_origins(reasons, decision.pod.pod, decision.cluster.objects)
+    if pod.exists and not (pod.workload or pod.statuses or pod.equal_pods):  # the question names this one pod
+        origins = replace(origins, stands_for_replicas=False)
+    return find_symptom(decision, reasons, origins)
 
 
 def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary) -> Explanation:
@@ -115,7 +118,7 @@ def explanation_and_symptom(
     is_unschedulable = decision.outcome is Outcome.UNSCHEDULABLE
     reasons = with_field_paths(group_reasons(rejected_nodes), decision.pod.pod)
     has_cause = is_unschedulable and reasons and len(nodes) == len(rejected_nodes)
-    symptom = _symptom(decision, reasons) if has_cause else None
+    symptom = _symptom(decision, reasons, pod) if has_cause else None
     explanation = Explanation(
         scheduler=header.scheduler,
         cluster=header.cluster,

@@ -61,6 +61,8 @@ def _share(resource: str, pool: PoolOverview) -> TonedCell | str:
 
 def _room(report: CapacityOverview, pool: PoolOverview) -> TonedCell:
     text = room_cell(pool)
+    if (_growth_percent(pool) or 0) > MAX_ROOM_PERCENT and any(map(_has_percent, report.pools)):
+        text += f" (>{MAX_ROOM_PERCENT}%)"  # next to the other figures, a gap would read as no growth
     if report.lacks_room_to_grow and report.stops_growth(pool):
         return TonedCell(text, Tone.NO)
     return TonedCell(text, Tone.MIXED if pool.needs_room else Tone.PLAIN)
@@ -78,11 +80,14 @@ def _node_loss(pool: PoolOverview) -> TonedCell:
     return TonedCell(f"{text} (+{percent}%)" if percent else text, Tone.PLAIN)
 
 
+def _growth_percent(pool: PoolOverview) -> int | None:
+    """Return how much a pool's requests can grow, if it has room and today's nodes are its limit."""
+    return pool.room.percent if pool.room and pool.room.amount and not pool.can_add_nodes else None
+
+
 def _has_percent(pool: PoolOverview) -> bool:
-    room = pool.room
-    if room is None or room.percent is None or pool.can_add_nodes:
-        return False
-    return room.amount > 0 and room.percent <= MAX_ROOM_PERCENT
+    percent = _growth_percent(pool)
+    return percent is not None and percent <= MAX_ROOM_PERCENT
 
 
 def pending_notes(report: CapacityOverview) -> Iterator[str]:

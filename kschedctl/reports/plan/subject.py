@@ -41,6 +41,7 @@ from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
 from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
+from kschedctl.whatif.changes.growth import NOTHING_GROWS
 
 _MAX_PURCHASES_IN_STEP: Final = 3
 
@@ -82,6 +83,7 @@ def plan_subject(report: NodePlan) -> ScreenSubject:
         or any(pool_warnings(report))
         or estimated_growth(report) is not None,
         minor_doubts=[*VERSION_DOUBTS, "replicas-not-applied"] if estimated_growth(report) else VERSION_DOUBTS,
+        stated_doubts=[NOTHING_GROWS],
         steps=list(_steps(report)),
     )
     return with_new_nodes_subject(subject, report.cluster)

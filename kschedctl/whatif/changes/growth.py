@@ -42,6 +42,7 @@ from kschedctl.workloads.workload import (
 
 MAX_GROWTH: Final = 1000
 """In percent."""
+NOTHING_GROWS: Final = "no replica count grows: no workload has an autoscaler, or replicas that follow the load"
 _PERCENTAGE: Final = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?) ?%", re.ASCII)
 _NAMESPACE_KINDS: Final = ("ns", "namespace", "namespaces")
 _REPLICATED_KINDS: Final = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController")
@@ -161,9 +162,7 @@ class Grow(Change):
                 f"the input has only the pods of {format_names(missing)}, which cannot grow"
             )
         elif self.percent and not targets:
-            api_state.ignored_scaling.append(
-                "no replica count grows: no workload has an autoscaler, or replicas that follow the load"
-            )
+            api_state.ignored_scaling.append(NOTHING_GROWS)
         return targets
 
     def __str__(self) -> str:
