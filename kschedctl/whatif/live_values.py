@@ -28,7 +28,7 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.replica_sets import template_changed
 from kschedctl.workloads.same_settings import has_same_settings
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, with_template
 
 T = TypeVar("T")
 
@@ -127,8 +127,8 @@ def _workload_drift(old: Workload, new: Workload, live: Workload) -> Drift | Non
 
     def merged(own: Workload) -> Workload:
         template = _merged_template(pod_template(own), *templates) if has_other_template else pod_template(own)
-        specs = (_with_template(obj, PodTemplateSpec()).spec for obj in (own, old, new, live))
-        return _with_template(replace(own, spec=_merged_fields(*specs)), template)
+        specs = (with_template(obj, PodTemplateSpec()).spec for obj in (own, old, new, live))
+        return with_template(replace(own, spec=_merged_fields(*specs)), template)
 
     merged_new = merged(new)
     before, after = map(_explicit_spec, (new, merged_new))
@@ -161,19 +161,11 @@ def _merged_template(
     return replace(own, metadata=replace(own.metadata, labels=labels), spec=spec)
 
 
-def _with_template(workload: Workload, template: PodTemplateSpec) -> Workload:
-    if not isinstance(workload, CronJob):
-        return replace(workload, spec=replace(workload.spec, template=template))
-    job = workload.spec.job_template
-    job = replace(job, spec=replace(job.spec, template=template))
-    return replace(workload, spec=replace(workload.spec, job_template=job))
-
-
 def _explicit_spec(workload: Workload) -> dict[str, Any]:
     """Return a spec as data, without what the API server fills in, and without the fields that are only ours."""
     template = pod_template(workload)
     spec: PodSpec = without_manifest(template.spec)
-    plain = _with_template(workload, PodTemplateSpec(metadata=ObjectMeta(labels=template.metadata.labels), spec=spec))
+    plain = with_template(workload, PodTemplateSpec(metadata=ObjectMeta(labels=template.metadata.labels), spec=spec))
     if isinstance(plain, StatefulSet):
         plain = replace(plain, spec=replace(plain.spec, volume_claim_templates=()))
     elif isinstance(plain, Deployment):  # older snapshots lack it

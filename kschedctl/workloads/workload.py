@@ -8,6 +8,7 @@ from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.json_patch import pointer
@@ -109,6 +110,15 @@ def replica_count(workload: Workload) -> int | None:
 def pod_template(workload: Workload) -> PodTemplateSpec:
     """Return a workload's pod template."""
     return (workload.spec.job_template.spec if isinstance(workload, CronJob) else workload.spec).template
+
+
+def with_template(workload: Workload, template: PodTemplateSpec) -> Workload:
+    """Return a workload with another pod template."""
+    if not isinstance(workload, CronJob):
+        return replace(workload, spec=replace(workload.spec, template=template))
+    job = workload.spec.job_template
+    job = replace(job, spec=replace(job.spec, template=template))
+    return replace(workload, spec=replace(workload.spec, job_template=job))
 
 
 def groups_named_by(obj: TopLevel) -> Iterator[tuple[str, str]]:

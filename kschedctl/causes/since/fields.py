@@ -24,10 +24,10 @@ from kschedctl.objects.security_fields import security_fields
 from kschedctl.objects.storage import CsiNode, CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.stored_fields import as_stored_by
-from kschedctl.whatif.changes.known_fields import known_document, with_template
+from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, with_template
 
 CONDITION_TAINTS: Final = "node.kubernetes.io/"
 """The prefix of the taints that follow from a node's conditions and its cordon."""

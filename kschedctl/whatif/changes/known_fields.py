@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
-from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.field_digests import APP_ARMOR, APPLIED_VALUES, with_field_digests
 from kschedctl.objects.json_patch import pointer, to_document, value_at
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -34,10 +34,10 @@ from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest, i
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.untyped_data import mapping_at, overlay
-from kschedctl.workloads import WORKLOAD_TYPES, Workload
+from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.replica_sets import CHANGED_DIGEST
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, with_template
 
 _REFERRING_FIELDS: Final = frozenset(
     ("envFrom", "valueFrom", "configMapKeyRef", "secretKeyRef", "configMap", "secret", "projected")
@@ -226,12 +226,3 @@ def _security(old: PodTemplateSpec, edit: PartialDocument) -> str:
 
 def _containers(template: Mapping[str, Any]) -> list[Any]:
     return [container for name in CONTAINER_LISTS for container in template.get("spec", {}).get(name, ())]
-
-
-def with_template(workload: Workload, template: PodTemplateSpec) -> Workload:
-    """Return a workload with another pod template."""
-    if not isinstance(workload, CronJob):
-        return replace(workload, spec=replace(workload.spec, template=template))
-    job = workload.spec.job_template
-    job = replace(job, spec=replace(job.spec, template=template))
-    return replace(workload, spec=replace(workload.spec, job_template=job))
