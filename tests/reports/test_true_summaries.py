@@ -170,6 +170,15 @@ def test_request_is_that_of_what_was_asked_about(target, subject):
     assert report["blocked"][0]["cause"]["text"].startswith(f"{subject} requests 3 cpu")
 
 
+@pytest.mark.parametrize(("replicas", "has_proviso"), [(2, False), (4, True)])
+def test_full_pool_that_gets_no_fuller_says_if_new_pods_are_pending(replicas, has_proviso):
+    cluster = [m.node("a1"), m.node("b1"), *app("batch", "a1", "b1", cpu=3000), *app("web", "a1", "b1", cpu=600)]
+    release = [m.deployment("web", replicas, m.pod_spec(600))]
+    report = cli.ask_json("gate --max-utilization cpu=80% --only-new --no-fixes", cluster, release).report
+    (title,) = filter(None, (item["relativeTitle"] for item in report["scenarios"][0]["expectations"]))
+    assert ("pending" in title) == has_proviso
+
+
 def test_notes_of_a_simulation_follow_its_victims():
     cluster = [m.node("a1"), m.node("b1", cpu=2000), m.priority_class("urgent", 1000), *app("web", "a1", cpu=2000)]
     screen = cli.ask("simulate", [*cluster, m.pdb("nothing", maxUnavailable=1)], [urgent(1, 3000)]).stdout

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.phrases import lower_first, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.consolidation.model import Consolidation, StayingNodes
 from kschedctl.reports.layout.table import Table, TonedCell
 from kschedctl.reports.layout.tone import Tone
@@ -111,8 +111,9 @@ def _reason_text(plan: Consolidation, group: StayingNodes) -> str:
     if group.hold == "data" and group.pods:  # it starts with a workload's kind
         return group.text
     if group.hold == "return" and group.pods:
-        node = "its node" if group.nodes[1:] else group.nodes[0]
-        return f"a drain cannot empty {node}, because {min(group.pods, key=len)} tolerates the cordon and would return"
+        pod = min(group.pods, key=len)
+        subject = f"pods such as {pod} tolerate" if group.pods[1:] else f"{pod} tolerates"
+        return f"a drain cannot empty {format_names(group.nodes, 2)}, because {subject} the cordon and would return"
     if group.hold in _HOLDS_BY_UNNAMED_POD and group.pods:
         return f"{text} ({'such as ' if group.pods[1:] else ''}{min(group.pods, key=len)})"
     return text

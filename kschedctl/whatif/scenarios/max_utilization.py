@@ -13,6 +13,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_sum, format_sums
 from kschedctl.objects.wording import Wording
+from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
@@ -28,6 +29,8 @@ from kschedctl.whatif.simulate import SimulationResult
 def _check(limits: Mapping[str, float], context: CheckContext) -> Iterator[ExpectationResult]:
     pools, is_every_pool = release_pools(context)
     scope = "every pool" if is_every_pool else "each pool that the release can use"
+    has_pending_pods = any(pod.origin is PodOrigin.NEW for pod in context.result.unscheduled)
+    proviso = "not counting pending pods, " if has_pending_pods else ""
     for resource, limit in limits.items():
         _check_resource(resource, context.result)
         usages = _fullest_first(resource, pools, context.result)
@@ -38,7 +41,7 @@ def _check(limits: Mapping[str, float], context: CheckContext) -> Iterator[Expec
             ("maxUtilization", resource),
             tuple(violations),
             pools=tuple(usages),
-            relative_title=f"no pool above {limit:g}% of its {resource} gets fuller",
+            relative_title=f"{proviso}no pool above {limit:g}% of its {resource} gets fuller",
         )
 
 
