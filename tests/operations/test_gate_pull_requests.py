@@ -234,7 +234,7 @@ def test_impact_lists_only_what_changes(gate):
         ([tight(2)], [tight(4)], ["zone", "node"]),
         ([tight(4)], [tight(4, image="app:2")], []),
         ([], [tight(4)], ["zone", "node"]),
-        ([], [app("web", nodeSelector={m.HOSTNAME: "a1"})], []),
+        ([], [app("web", nodeSelector={m.HOSTNAME: "a1"})], ["node"]),
         ([app("web")], [app("web", nodeSelector={m.HOSTNAME: "a1"})], ["zone", "node"]),
         ([app("web")], BLOCKED, ["drain"]),
         ([app("web")], [app("web"), m.pdb("web", maxUnavailable=1)], []),
