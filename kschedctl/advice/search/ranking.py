@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from math import inf
 from typing import Final, NamedTuple
 
@@ -12,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix import Bearing, Fix, FixReach
 from kschedctl.advice.search.blame import Blame
 from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.causes.steps.candidate import CandidateStep, idea_key, includes_steps
+from kschedctl.causes.steps.candidate import idea_key
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.description import causes_outage, gives_way
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
@@ -22,8 +21,10 @@ from kschedctl.objects.loss import LossKind
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index
 
-_LIFTING_KINDS: Final = (FixKind.EDIT, FixKind.QUOTA, FixKind.POOL_LIMIT)
+_DIRECT_KINDS: Final = (*MISTAKE_KINDS, FixKind.EDIT, FixKind.QUOTA, FixKind.POOL_LIMIT)
 """The kinds that are proposed only for the very field or limit that refuses the pods."""
+_BLUNT_KINDS: Final = (FixKind.SPREAD_DROP, FixKind.POD_LIMIT)
+"""The kinds that nobody would choose if a better fix works."""
 
 
 def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float] = COSTS) -> list[Fix]:
@@ -32,7 +33,6 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
         fixes = [fix for fix in fixes if fix.is_complete or fix.candidates]
     if any(fix.reach is not FixReach.PARTIAL and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
         fixes = [fix for fix in fixes if fix.reach is not FixReach.PARTIAL]
-    fixes = [fix for fix in fixes if not any(_supersedes(other, fix, limits) for other in fixes)]
     if any(fix.kinds[0] in (FixKind.AUTOSCALE, FixKind.POOL_LIMIT) for fix in fixes):
         # An autoscaler already adds the nodes.
         fixes = [fix for fix in fixes if fix.kinds[0] is not FixKind.NEW_NODE and not fix.steps[0].is_last_resort]
@@ -42,7 +42,7 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
         if not limits.allow_disruptive:  # A script may apply the first fix without reading it.
             fixes = [fix for fix in fixes if not any(loss.destroys_data for step in fix.steps for loss in step.losses)]
     if costs == COSTS:
-        ordered = sorted(fixes, key=partial(_drawbacks, has_safe_fix=any(fix.risk is Risk.SAFE for fix in fixes)))
+        ordered = sorted(fixes, key=_drawbacks)
     else:  # A user who sets the costs gets the order that follows from them.
         ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
     best: list[Fix] = []
@@ -84,68 +84,28 @@ def _edits_outside_release(fix: Fix) -> set[str]:
     }
 
 
-def _supersedes(better: Fix, fix: Fix, limits: SearchLimits) -> bool:
-    """Return whether a fix for one pod makes it pointless to show another.
-
-    That is so if the other is a weaker variant, or has the same steps and more. Unless the user asked to see even
-    disruptive fixes, it is also so if the other is a costlier workaround.
-    """
-    own = fix.steps[0].origin
-    other = better.steps[0].origin
-    if own is None or other is None or len(better.steps) > len(fix.steps):
-        return False
-    if idea_key(own.steps) == idea_key(other.steps):
-        return better.steps[0].unscheduled_count < fix.steps[0].unscheduled_count
-    if better.reach is FixReach.PARTIAL:
-        return False
-    if len(other.steps) < len(own.steps) and includes_steps(own.steps, other.steps):
-        return True
-    is_costlier = fix.cost > better.cost and not limits.allow_disruptive
-    return is_costlier and _is_needless_workaround(own.steps[0], cheaper_step=other.steps[0])
-
-
-def _is_needless_workaround(step: CandidateStep, cheaper_step: CandidateStep) -> bool:
-    """Return whether `step` is of a kind that a user would not choose, given that `cheaper_step` works too."""
-    match step.kind:
-        case FixKind.SPREAD_DROP:
-            return True
-        case FixKind.SPREAD_RELAX:
-            return cheaper_step.kind is FixKind.SPREAD_RELAX
-        case FixKind.POD_LIMIT:
-            return cheaper_step.kind is not FixKind.UNCORDON  # The node may have to stay cordoned.
-        case FixKind.LABEL_NODE:
-            return cheaper_step.dedup_key == "idle"  # That step sets up an idle node for the pod.
-    return False
-
-
 class _Drawbacks(NamedTuple):
     """What counts against a fix, the gravest first. Fixes are sorted by these."""
 
     is_disruptive: bool
     has_outage: bool
     has_side_effect: bool
-    leaves_mistake: bool
-    has_avoidable_loss: bool
-    leaves_cause: bool
-    leaves_limit: bool
     has_loss: bool
+    leaves_cause: bool
+    is_indirect: bool
     cost: float
     lacks_evidence: bool
 
 
-def _drawbacks(fix: Fix, *, has_safe_fix: bool) -> _Drawbacks:
+def _drawbacks(fix: Fix) -> _Drawbacks:
     first = fix.steps[0]
-    # A Job that is itself the fault has to start again sooner or later.
-    only_restarts_culprit = bool(first.evidence) and all(loss.kind is LossKind.JOB_PROGRESS for loss in first.losses)
     return _Drawbacks(
         is_disruptive=fix.risk is Risk.DISRUPTIVE,
         has_outage=causes_outage(fix.steps),
         has_side_effect=gives_way(fix.steps) and first.kind is not FixKind.EDIT,
-        leaves_mistake=first.kind not in MISTAKE_KINDS,
-        has_avoidable_loss=has_safe_fix and bool(first.losses) and not only_restarts_culprit,
+        has_loss=bool(first.losses) and not first.evidence,  # What is at fault has to restart sooner or later.
         leaves_cause=fix.bearing is Bearing.STOPGAP,
-        leaves_limit=first.kind not in _LIFTING_KINDS,
-        has_loss=bool(first.losses),
+        is_indirect=first.kind not in _DIRECT_KINDS,
         cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
         lacks_evidence=not first.evidence,
     )
@@ -162,6 +122,8 @@ def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits
     if step.is_last_resort:
         keeps_request = step.kind is FixKind.NEW_NODE and best_step.kind in (FixKind.REQUEST, FixKind.UNDO)
         return best_step.is_last_resort or keeps_request or limits.allow_disruptive
+    if step.kind in _BLUNT_KINDS:
+        return limits.allow_disruptive
     if best_step.kind not in MISTAKE_KINDS:
         return True
     if step.kind is FixKind.TOLERATION:

@@ -146,56 +146,47 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
 def _steps(
     cause: StatedCause, all_fixes: Sequence[FixReport], subject: ScreenSubject, answer: Answer
 ) -> list[NextStep]:
-    """Return the steps for the cause in the headline: the fixes in their order, and the advice in words."""
+    """Return the fixes for the headline's cause in their order, with the advice in words before any stopgap."""
     fixes = _fixes_for(cause, all_fixes)
     scope = subject.overview.step_scope if subject.overview else ""
-    tested = _without_repeats([_tested_step(cause, fix, answer, scope) for fix in fixes])
-    advice = cause.statement.located_step
-    if advice is None:
-        return [*tested, *subject.steps]
-    if not fixes or _follows_advice(fixes[0], cause):
-        return [advice, *tested, *subject.steps]
-    is_urgent = cause.step_outlasts_fix or cause.step_stops_pods or fixes[0].risk != "safe"
-    position = 1 if is_urgent else len(fixes)
-    return [*tested[:position], *_open_advice(cause, advice, fixes), *tested[position:], *subject.steps]
+    steps = [_tested_step(cause, fix, answer, scope) for fix in fixes]
+    if advice := cause.statement.located_step:
+        position = next((index for index, fix in enumerate(fixes) if _follows_advice(fix, cause)), len(fixes))
+        steps[position:position] = _open_advice(cause, advice, fixes) if position else [advice]
+    return [*_without_repeats(steps), *subject.steps]
 
 
 def _open_advice(cause: StatedCause, advice: NextStep, fixes: Sequence[FixReport]) -> list[NextStep]:
     """Return the part of a cause's advice that no fix has tested, unless the first fix needs no alternative."""
     first = fixes[0]
-    alternatives = [NextStep.untested(cause.alternative)] if cause.alternative else []
-    is_undone = any(has_trait(kind, Trait.UNDOES) for kind in first.kinds)
-    if any(fix.follows_proposal for fix in fixes):
-        return alternatives
-    if cause.step_outlasts_fix or cause.step_stops_pods:
-        return alternatives if cause.has_proposals or (is_undone and alternatives) else [advice]
     if any("priority" in fix.kinds for fix in fixes):  # That is a DaemonSet's alternative, in its tested form.
         return []
+    is_tested = any(fix.follows_proposal for fix in fixes)
+    outlasts_fix = cause.step_outlasts_fix or cause.step_stops_pods
     has_price = first.losses or first.has_only(Trait.LOWERS_DEMANDS) or not first.repairs_cause
-    return alternatives if has_price else []
+    if cause.alternative and (is_tested or outlasts_fix or has_price):
+        return [NextStep.untested(cause.alternative)]
+    return [advice] if outlasts_fix and not (is_tested or cause.has_proposals) else []
 
 
 def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str) -> NextStep:
-    """Show a fix below a cause's headline, and mark the actions that are for workloads with another cause."""
-    fix = _starting_at(cause, fix)
+    """Show a fix below a cause's headline. Its actions for workloads with another cause come last, and say so."""
     step = step_of_fix(fix, scope)
-    if len(fix.steps) < 2 or not cause.entries:
+    if len(fix.steps) < 2:
         return step
-    others = {entry.workload for entry in answer.blocked} - cause.workloads
-    actions: list[StepAction] = []
+    others = {entry.workload for entry in answer.blocked if cause.entries} - cause.workloads
+    own: list[StepAction] = []
+    separate: list[StepAction] = []
     for change, action in zip(fix.steps, step.actions, strict=True):
         changed = _changed_objects(change, fix)
+        instruction = lower_first(action.instruction)
         if len(changed) == 1 and changed <= others:
-            action = replace(action, instruction=f"For a separate problem, {lower_first(action.instruction)}")
-        elif change.kind == "new-node" and actions and _needs_nodes_afterward(cause, fix):
-            action = replace(action, instruction=f"So that all pods then fit, {lower_first(action.instruction)}")
-        actions.append(action)
-    return replace(step, actions=actions)
-
-
-def _needs_nodes_afterward(cause: StatedCause, fix: FixReport) -> bool:
-    """Return whether a fix's new nodes are for pods that only its other steps create or preempt."""
-    return cause.stops_before_scheduling or "priority" in fix.kinds
+            separate.append(replace(action, instruction=f"For a separate problem, {instruction}"))
+        elif change.kind == "new-node" and own:
+            own.append(replace(action, instruction=f"So that all pods then fit, {instruction}"))
+        else:
+            own.append(action)
+    return replace(step, actions=[*own, *separate])
 
 
 def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
@@ -213,42 +204,19 @@ def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
     return [equal_steps[0] for equal_steps in grouped(steps, effect)]
 
 
-def _starting_at(cause: StatedCause, fix: FixReport) -> FixReport:
-    """Put the step for the headline's cause first, if the order of the steps is free.
-
-    That is so for new nodes, and if all steps are edits or each changes one of the blocked workloads.
-    """
-    if _needs_nodes_afterward(cause, fix) and fix.steps[:1] and fix.steps[0].kind == "new-node":
-        return replace(fix, steps=[*fix.steps[1:], fix.steps[0]])
-    changed = [change.object for change in fix.changes]
-    if all(step.edits and not step.further_commands for step in fix.steps):
-        changed = [step.edits[0].object for step in fix.steps]
-    elif len(changed) != len(fix.steps) or not set(changed) <= set(fix.helps):
-        return fix  # a command may depend on an earlier one
-    pairs = sorted(zip(changed, fix.steps, strict=True), key=lambda pair: pair[0] not in cause.workloads)
-    return replace(fix, steps=[step for _, step in pairs])
-
-
 def _follows_advice(fix: FixReport, cause: StatedCause) -> bool:
     """Return whether the advice in words precedes a fix."""
     if fix.is_workaround or fix.destroys_data:
         return True
     if cause.step_stops_pods and fix.risk == "safe":
         return False
-    if not cause.entries:  # Fixes are judged against the causes of blocked workloads, and this is none of those.
-        return cause.step_comes_first and fix.kinds == ["new-node"]
-    return not _reaches_root(fix, cause) or (cause.step_comes_first and not fix.repairs_cause)
+    return (cause.step_comes_first and not fix.repairs_cause) or not _concerns_root(fix, cause)
 
 
-def _reaches_root(fix: FixReport, cause: StatedCause) -> bool:
-    """Return whether a fix is about the workload that the others wait for, if there is one."""
-    root = next((entry.root for entry in cause.entries if entry.root), None)
-    if root is None or (fix.is_complete and cause.entries[0].root is None):
-        return True
-    changed = {change.object for change in fix.changes}
-    # A change to any member can break a cycle.
-    breaks_cycle = root.is_cycle and any(link.waits_for in changed for link in root.links)
-    return breaks_cycle or root.workload in {*fix.helps, *changed}
+def _concerns_root(fix: FixReport, cause: StatedCause) -> bool:
+    """Return whether a fix is about the workload that the headline's one waits for, if there is one."""
+    root = cause.entries[0].root if cause.entries else None
+    return root is None or root.is_cycle or root.workload in {*fix.helps, *(change.object for change in fix.changes)}
 
 
 def _with_own_step(cause: StatedCause, first: StatedCause | None, fixes: Sequence[FixReport]) -> Statement:

@@ -104,12 +104,14 @@ def _placement(fix: Fix) -> FixPlacement:
 
 
 def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change]) -> list[RemedyChange]:
-    """Equal steps for several workloads become one, and so do all new nodes."""
-    steps_by_text = group_pairs((step.text, step) for step in _by_object(fix.steps) if step.text)
+    """Equal steps for several workloads become one, and so do all new nodes. The steps keep their order."""
     editor = ReleaseEditor(definitions.release)
     cluster_editor = ClusterEditor(definitions)
-    reports = list(_new_nodes([step for step in fix.steps if not step.text], definitions))
-    for equal_steps in steps_by_text.values():
+    reports: list[RemedyChange] = []
+    for text, equal_steps in group_pairs((step.text, step) for step in _by_object(fix.steps)).items():
+        if not text:
+            reports += _new_nodes(equal_steps, definitions)
+            continue
         reports.append(_step_report(equal_steps, definitions, editor, cluster_editor, fix.scope, earlier))
         earlier = [*earlier, *changes_of(equal_steps)]
     return reports
