@@ -20,6 +20,7 @@ from kschedctl.advice.harms import with_observed_harms
 from kschedctl.advice.question import FailedSimulation, Failures
 from kschedctl.advice.search.blame import blamed_fields
 from kschedctl.advice.search.proof import Draft, FixQuestion, Judge
+from kschedctl.advice.search.ranking import is_harmless
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.sources import table
 from kschedctl.advice.sources.cause_steps import refused_workloads
@@ -27,7 +28,7 @@ from kschedctl.advice.sources.reserved_nodes import reserved_node_step
 from kschedctl.advice.sources.table import StepSource
 from kschedctl.advice.sources.workload_steps import with_nodes_joined
 from kschedctl.advice.trials import MAX_CYCLES, RUNS_FOR_ORDERS, Trials
-from kschedctl.causes.steps.description import causes_outage, gives_way, highest_risk
+from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps, changes_of
 
@@ -96,8 +97,7 @@ class DraftBuilder:
         for source, new_steps in self._further_proposals(failures, first_source):
             if (trial := self.progress(source, failures, new_steps)) is None:
                 continue
-            rated_steps = trial.steps[-len(new_steps) :]
-            if gives_way(rated_steps) or causes_outage(rated_steps):
+            if not is_harmless(trial.steps[-len(new_steps) :]):
                 harmful_trial = harmful_trial or trial
             elif harmful_trial is None or trial.blocked <= harmful_trial.blocked:
                 return trial.steps

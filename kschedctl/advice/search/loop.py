@@ -14,16 +14,16 @@ from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.question import Failures, PodToFix
 from kschedctl.advice.search.drafts import DraftBuilder
 from kschedctl.advice.search.proof import Draft, FixQuestion, Judge
-from kschedctl.advice.search.ranking import is_alternative, ranked, ranked_with
+from kschedctl.advice.search.ranking import is_alternative, is_harmless, ranked, ranked_with
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.sources import table
 from kschedctl.advice.sources.anti_affinity_steps import is_repelled
 from kschedctl.advice.sources.table import StepSource
 from kschedctl.advice.sources.workload_steps import disruptive_alternatives
 from kschedctl.advice.trials import MIN_RUNS
-from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.description import causes_outage, gives_way, highest_risk
-from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
+from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.description import gives_way
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 
 _MAX_EXTENDED: Final = 3
@@ -109,25 +109,15 @@ class _Search:
         """Take the steps that pass the trial for one pod. They come with all the nodes or cuts they need."""
         definitions = self._question.definitions
         sources = filter(None, (source.for_pod for source in table.SOURCES))
-        wanted_count = self._limits.max_fixes
         for step in chain.from_iterable(propose(pod, definitions, self._question.trials) for propose in sources):
             if definitions.refuses(step.changes):
                 continue
             if step.unscheduled_count:
                 self._drafts.append(Draft((step,), FixReach.PARTIAL, frozenset([pod.workload])))
-                continue
-            self._drafts.append(Draft((step,)))
-            if not self._may_be_beaten(step):
-                wanted_count -= 1
-            if not wanted_count:
+            else:
+                self._drafts.append(Draft((step,)))
+            if len(self._harmless) >= self._limits.max_fixes:
                 return
-
-    def _may_be_beaten(self, step: ChangeStep) -> bool:
-        """Return whether a later step for the pod may rank higher, although they come in order of declared cost."""
-        origin = step.origin
-        if origin is None or origin.is_from_cause or causes_outage([step]):
-            return True
-        return origin.cost > fix_cost(origin.steps, self._costs) or origin.risk > highest_risk(origin.steps)
 
     def _try_sources(self, start: Failures) -> None:
         extended_count = 0
@@ -164,8 +154,7 @@ class _Search:
     @property
     def _harmless(self) -> list[ChangeStep]:
         """The first step of each draft that needs no better one."""
-        drafts = (draft for draft in self._passing if not causes_outage(draft.steps))
-        return [draft.steps[0] for draft in drafts if _is_harmless(draft.steps[0])]
+        return [draft.steps[0] for draft in self._passing if is_harmless(draft.steps)]
 
     def _is_worth_asking(self, source: StepSource, start: Failures) -> bool:
         kinds = {step.kind for step in self._harmless}
@@ -192,11 +181,7 @@ class _Search:
             return False
         same_kind = (old for draft in self._passing for old in draft.steps if old.kind is step.kind)
         has_variants = step.kind in (FixKind.PDB, FixKind.EDIT)
-        return all(old.text != step.text and (has_variants or not _is_harmless(old)) for old in same_kind)
-
-
-def _is_harmless(step: ChangeStep) -> bool:
-    return not gives_way([step]) and highest_risk([step]) is not Risk.DISRUPTIVE
+        return all(old.text != step.text and (has_variants or not is_harmless([old])) for old in same_kind)
 
 
 def _reproduced_failures(question: FixQuestion) -> Failures | None:

@@ -13,7 +13,7 @@ from kschedctl.advice.search.blame import Blame
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.steps.candidate import idea_key
 from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.description import causes_outage, gives_way
+from kschedctl.causes.steps.description import causes_outage, gives_way, highest_risk
 from kschedctl.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
@@ -109,6 +109,11 @@ def _drawbacks(fix: Fix) -> _Drawbacks:
         cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
         lacks_evidence=not first.evidence,
     )
+
+
+def is_harmless(steps: Sequence[ChangeStep]) -> bool:
+    """Return whether some steps have none of the three gravest drawbacks."""
+    return not (highest_risk(steps) is Risk.DISRUPTIVE or causes_outage(steps) or gives_way(steps))
 
 
 def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits) -> bool:

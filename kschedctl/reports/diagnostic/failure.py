@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import as_clause, lower_first, plural
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, stated_causes
@@ -102,30 +102,21 @@ def _served_cause(causes: Sequence[StatedCause], entry: Blocked, subject: Screen
 
 def _history(cause: StatedCause, fixes: Sequence[FixReport], caveats: Sequence[Caveat]) -> list[str]:
     """Say what has changed, without the values that the first step gives too."""
-    changed = next(
-        (setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source), None
-    )
-    fix = next(iter(_fixes_for(cause, fixes)), None)
-    if changed is not None and fix is not None:
-        if _shows_change(fix, cause):
-            return []
-        owner = changed.object
-        is_corrected = any(change.object == owner for change in fix.changes) and not _follows_advice(fix, cause)
-        if is_corrected and fix.kinds[:1] == ["uncordon"]:
-            return []
-        if is_corrected and changed.source in BEFORE_RELEASE and changed.before == "":
-            return []  # the edit shows the added field
+    changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
+    first_fixes = [fix for fix in _fixes_for(cause, fixes)[:1] if not _follows_advice(fix, cause)]
+    if changed and first_fixes and _shows_change(first_fixes[0], changed[0]):
+        return []
     return change_sentences(cause.entries, caveats)
 
 
-def _shows_change(fix: FixReport, cause: StatedCause) -> bool:
-    """Return whether a fix edits a value back, so that its lines already show the new and the earlier one."""
-    changed = [setting for entry in cause.entries[:1] for setting in entry.cause.settings if setting.source]
-    edits = [edit for step in fix.steps if has_trait(step.kind, Trait.UNDOES) for edit in step.edits]
-    return not _follows_advice(fix, cause) and any(
-        setting.before and edit.object == setting.object and setting.before in " ".join(edit.added)
-        for setting in changed[:1]
-        for edit in edits
+def _shows_change(fix: FixReport, changed: Setting) -> bool:
+    """Return whether a fix tells the history itself, as it uncordons a node, edits a new field or sets one back."""
+    is_added = changed.source in BEFORE_RELEASE and changed.before == ""
+    if is_added or fix.kinds[:1] == ["uncordon"]:
+        return any(change.object == changed.object for change in fix.changes)
+    edits = (edit for step in fix.steps if has_trait(step.kind, Trait.UNDOES) for edit in step.edits)
+    return any(
+        changed.before and edit.object == changed.object and changed.before in " ".join(edit.added) for edit in edits
     )
 
 
