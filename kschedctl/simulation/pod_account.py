@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from math import inf
 from typing import Final, NamedTuple
 
 from kschedctl.admission.quota import STORED_PODS
@@ -22,8 +23,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import is_node_agent
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.records import SILENT_GRACE
-from kschedctl.simulation.removal_times import removal_times
+from kschedctl.simulation.removal_times import grace_seconds, removal_times
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy, PodOrigin, TrackedPod
 from kschedctl.workloads import WorkloadKey, replica_count
@@ -32,6 +32,9 @@ from kschedctl.workloads.daemon_set import should_run_on
 from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.job import concurrent_pods, idle_reason
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+
+_QUOTA_RESYNC_SECONDS: Final = 300
+"""The default `--resource-quota-sync-period`. No event tells a quota that a stranded pod's grace period has ended."""
 
 
 class TrustedPod(NamedTuple):
@@ -62,13 +65,14 @@ class PodAccount:
 
     Attributes:
         trusted: Those pods. One that may return, and may also be slow, has two entries.
-        growing: The workloads for which the simulations have requested pods.
+        growing: The workloads for which the simulations have requested pods. Each has the seconds for which all of
+            those may wait for their own predecessors, or 0 if any has no slow one.
     """
 
     def __init__(self, soon: float) -> None:
         self._soon = soon
         self.trusted: dict[tuple[Key, bool], TrustedPod] = {}
-        self.growing: set[WorkloadKey] = set()
+        self.growing: dict[WorkloadKey, float] = {}
 
     @contextmanager
     def opened(self) -> Iterator[None]:
@@ -81,7 +85,6 @@ class PodAccount:
 
     def add(self, api_state: ApiState) -> None:
         """Compare the pods of a settled simulation with those that it started from."""
-        self.growing.update(task.workload for task in api_state.tracked_pods if not task.was_pending)
         gone_pods = group_pairs((api_state.loaded.workload_of(pod), pod) for pod in _gone_pods(api_state))
         self._add_pods_of_down_nodes(api_state)
         entries_by_workload = group_pairs(
@@ -89,12 +92,16 @@ class PodAccount:
             for workload, pods in gone_pods.items()
             for entry in self._entries(api_state, workload, pods)
         )
-        if not entries_by_workload:
-            return
         tasks_by_workload = group_pairs((task.workload, task) for task in api_state.tracked_pods)
+        own_waits = {}
         for workload, own_entries in entries_by_workload.items():
-            for entry in _without_inherited(api_state, own_entries, tasks_by_workload.get(workload, ())):
+            succession = _succession(api_state, own_entries, tasks_by_workload.get(workload, ()))
+            own_waits[workload] = succession.wait
+            for entry in succession.trusted:
                 self.trusted.setdefault((pod_key(entry.pod), entry.may_return), entry)
+        for workload, tasks in tasks_by_workload.items():
+            if not all(task.was_pending for task in tasks):
+                self.growing[workload] = min(own_waits.get(workload, 0), self.growing.get(workload, inf))
 
     def _add_pods_of_down_nodes(self, api_state: ApiState) -> None:
         """Add those that a rollout deletes late. Their node frees nothing, but until then they may be replaced."""
@@ -120,6 +127,9 @@ class PodAccount:
                     continue
             if pod.spec.node_name and api_state.find(Node, pod.spec.node_name) is None:
                 continue  # its capacity went with the node
+            if _is_stranded(api_state, pod):
+                seconds += _QUOTA_RESYNC_SECONDS
+                delay = delay or "its node is down and its quota is recounted only every 5 minutes"
             if (reason is None and not pod.is_terminating) or stays_in_quota(api_state, pod):
                 yield TrustedPod(pod, workload)
             elif reason is not FreedBy.COMPLETION and seconds > self._soon and _is_awaited(api_state, pod):
@@ -152,14 +162,17 @@ def _is_awaited(api_state: ApiState, pod: Pod) -> bool:
 
 def stays_in_quota(api_state: ApiState, pod: Pod) -> bool:
     """Return whether a quota goes on counting a deleted pod, because no kubelet removes it."""
+    return _is_stranded(api_state, pod) and any(STORED_PODS in quota.spec.hard for quota in _quotas_of(api_state, pod))
+
+
+def _is_stranded(api_state: ApiState, pod: Pod) -> bool:
     node = api_state.loaded.find(Node, pod.spec.node_name)
-    is_stranded = node is not None and node.is_down
-    return is_stranded and any(STORED_PODS in quota.spec.hard for quota in _quotas_of(api_state, pod))
+    return node is not None and node.is_down
 
 
-def outlasts_eviction_in_quota(api_state: ApiState, pod: Pod) -> bool:
-    """Return whether a pod of a node that is down holds quota for long. Most entries count it for its grace period."""
-    is_slow = (pod.spec.termination_grace_period_seconds or 0) > SILENT_GRACE and not pod.is_terminating
+def outlasts_eviction_in_quota(api_state: ApiState, pod: Pod, soon: float) -> bool:
+    """Return whether a pod of a node that is down may hold quota for more than `soon` seconds after its eviction."""
+    is_slow = grace_seconds(pod) + _QUOTA_RESYNC_SECONDS > soon and not pod.is_terminating
     return stays_in_quota(api_state, pod) or (is_slow and bool(_quotas_of(api_state, pod)))
 
 
@@ -187,18 +200,25 @@ def _may_return(api_state: ApiState, pod: Pod) -> bool:
     return sum(not other.is_terminating for other in api_state.pods_of(workload)) < wanted_count
 
 
-def _without_inherited(
-    api_state: ApiState, entries: Sequence[TrustedPod], tasks: Sequence[TrackedPod]
-) -> Iterator[TrustedPod]:
+class _Succession(NamedTuple):
+    """The pods of one workload that stay `trusted`, and its `wait` for `PodAccount.growing`."""
+
+    trusted: list[TrustedPod]
+    wait: float
+
+
+def _succession(api_state: ApiState, entries: Sequence[TrustedPod], tasks: Sequence[TrackedPod]) -> _Succession:
     """Pair the pods of one workload with their successors. One that is created afterward inherits the capacity."""
     unpaired = {task: _requests((task.record.pod if task.record else task.pod).spec) for task in tasks}
+    trusted = []
     pairs = []
     for entry in entries:
         pod = entry.pod
         requests = _requests(pod.spec)
         heirs = (task for task, own in unpaired.items() if own >= requests and is_successor(api_state, task, pod))
-        if (heir := next(heirs, None)) is None:
-            yield entry
+        # A stranded pod cannot end early, so a successor that needs its quota waits for the whole time.
+        if _is_stranded(api_state, pod) or (heir := next(heirs, None)) is None:
+            trusted.append(entry)
             continue
         del unpaired[heir]
         pairs.append((entry, heir))
@@ -206,7 +226,9 @@ def _without_inherited(
     gives_way = any(_leaves_node_to_others(api_state, entry.pod, heir) for entry, heir in pairs)
     for entry, _ in pairs:
         if gives_way or _is_replaced_at_once(api_state, entry.pod):
-            yield entry._replace(has_successor=True)
+            trusted.append(entry._replace(has_successor=True))
+    waits = [] if gives_way or unpaired else [entry.seconds or 0 for entry, _ in pairs]
+    return _Succession(trusted, min(waits, default=0))
 
 
 def _leaves_node_to_others(api_state: ApiState, pod: Pod, heir: TrackedPod) -> bool:

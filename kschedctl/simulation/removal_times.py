@@ -47,8 +47,13 @@ def _termination_seconds(api_state: ApiState, pod: Pod) -> float:
         return max(deadline - api_state.snapshot_time, 0)
     if pod.status.phase == "Pending":  # it has no container to stop
         return 0
-    grace_seconds = pod.spec.termination_grace_period_seconds
-    return DEFAULT_GRACE_SECONDS if grace_seconds is None else grace_seconds
+    return grace_seconds(pod)
+
+
+def grace_seconds(pod: Pod) -> int:
+    """Return a pod's grace period."""
+    seconds = pod.spec.termination_grace_period_seconds
+    return DEFAULT_GRACE_SECONDS if seconds is None else seconds
 
 
 def _in_turn(api_state: ApiState, stateful_set: StatefulSet, pods: Sequence[Pod]) -> Iterator[tuple[Key, RemovalTime]]:

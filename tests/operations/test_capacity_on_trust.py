@@ -351,6 +351,66 @@ def test_pod_that_terminates_on_a_dead_node_keeps_its_quota(taint, entry, minute
     assert deciding(ask("gate", [*cluster, full_quota(entry, 5)], [web(4)])) == "yes"
 
 
+def web_on(nodes):
+    return tolerating(deployment("web", nodes), tolerationSeconds=300)
+
+
+def leaving(objects):
+    """Let the last pod be halfway through its grace period."""
+    return [*objects[:-1], deleted(objects[-1], -0.25)]
+
+
+STRANDED_PODS = {
+    "its own pod": ([*web_on([*hosts(2), "d1"]), *deployment("db", ["a1"])], "d1"),
+    "that of another workload": ([*WEB, *tolerating(STRANDED, tolerationSeconds=300)], "d1"),
+}
+
+
+@pytest.mark.parametrize("taint", [NOT_READY, UNREACHABLE])
+@pytest.mark.parametrize(("pods", "doubt"), STRANDED_PODS.values(), ids=STRANDED_PODS)
+@pytest.mark.parametrize(("deadline", "hard", "is_doubted"), [(120, 5, True), (120, 6, False), (600, 5, False)])
+def test_quota_drops_a_stranded_pod_only_when_it_resyncs(taint, pods, doubt, deadline, hard, is_doubted):
+    report = ask("gate", [down(taint), *pods, full_quota("pods", hard)], [with_deadline(web(3, 2), deadline)])
+
+    assert deciding(report) == (doubt if is_doubted else "yes")
+
+
+@pytest.mark.parametrize(
+    ("entry", "deadline", "hard", "expected"),
+    [("pods", 120, 4, "web"), ("pods", 120, 5, "yes"), ("pods", 600, 4, "yes"), ("count/pods", 600, 4, "web")],
+)
+def test_successor_inherits_no_quota_from_a_stranded_pod(entry, deadline, hard, expected):
+    cluster = [down(NOT_READY), *leaving(deployment("web", [*hosts(3), "d1"], replicas=3)), full_quota(entry, hard)]
+
+    assert deciding(ask("gate", cluster, [with_deadline(web(3, 2), deadline)])) == expected
+
+
+def slow_pair(other_grace):
+    """Return two Deployments that fill the cluster beside web."""
+    manifests = worker(3), crawler(3, other_grace)
+    live = [s.observed(manifest, OLD, replicas=3) for manifest in manifests]
+    return [obj for each in live for obj in (each, *revision(each, "old", each["spec"]["template"]["spec"], hosts(3)))]
+
+
+def crawler(replicas, grace, tag=1, **fields):
+    return m.deployment("crawler", replicas, spec(tag=tag, terminationGracePeriodSeconds=grace), **fields)
+
+
+@pytest.mark.parametrize(
+    ("grace", "replicas", "expected"),
+    [
+        pytest.param(HOURS, (3, 3), {"yes"}, id="each waits as long for its own pods"),
+        pytest.param(30, (3, 3), {"worker"}, id="one is quick"),
+        pytest.param(1800, (3, 3), {"worker", "crawler"}, id="one is less slow"),
+        pytest.param(HOURS, (2, 4), {"worker", "crawler"}, id="one takes a replica of the other"),
+    ],
+)
+def test_slow_rollouts_may_swap_nodes(grace, replicas, expected):
+    release = [worker(replicas[0], tag=2, strategy=IN_PLACE), crawler(replicas[1], grace, 2, strategy=IN_PLACE)]
+
+    assert deciding(ask("gate", [*WEB, *slow_pair(grace)], release)) in expected
+
+
 class Forgetful(Controller):
     def reconcile(self, api_state):
         for pod in api_state.pods_in(m.NAMESPACE):

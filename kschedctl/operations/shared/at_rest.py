@@ -108,7 +108,7 @@ def answer_at_rest(
     own_motions = _own_motions(prepared, motions, nodes, references, shows_workloads) if motions else ()
     accounts = Accounts(prepared.release)
     with accounts.finishing.opened():
-        futures = Futures(cluster, prepared.scheduling, motions, own_motions)
+        futures = Futures(cluster, prepared.scheduling, motions, own_motions, accounts.soon)
     shows_present = shows_workloads and bool(motions) and bool(untried_pods(cluster.records))
     return _Answers(futures, accounts, ask_about, outcome_of, shows_present).best(observer, run_change)
 

@@ -62,13 +62,22 @@ def at_rest_with_finding(cluster: Cluster, finding: Finding) -> Cluster:
 
 
 class Futures:
-    """The states of one cluster for one question, which itself takes over the `own_motions` among the `motions`."""
+    """The states of one cluster for one question, which itself takes over the `own_motions` among the `motions`.
+
+    For `soon`, see `Finish`.
+    """
 
     def __init__(
-        self, cluster: Cluster, options: SchedulingOptions, motions: Sequence[Motion], own_motions: Collection[Motion]
+        self,
+        cluster: Cluster,
+        options: SchedulingOptions,
+        motions: Sequence[Motion],
+        own_motions: Collection[Motion],
+        soon: float,
     ) -> None:
         self._cluster = cluster
         self._options = options
+        self._soon = soon
         working = (each for each in motions if each.resumes_controller and not each.is_idle)
         self._continued = tuple(each.subject for each in working if each in own_motions)
         self._motions = [motion for motion in motions if motion not in own_motions]
@@ -149,7 +158,7 @@ class Futures:
         rollouts = (motion for motion in self.uncertain if motion.kind is MotionKind.ROLLOUT and not motion.is_idle)
         stalled = tuple(motion for motion in rollouts if motion not in guesses)
         first_attempts = self._first_attempts if motions or stalled else FirstAttempts()
-        return Finish(self._cluster.records, motions, stalled, first_attempts, self._lingering(guesses))
+        return Finish(self._cluster.records, motions, stalled, first_attempts, self._lingering(guesses), self._soon)
 
     def _lingering(self, guesses: Guesses) -> tuple[tuple[Key, Lingering], ...]:
         ways: dict[Key, Lingering] = {}

@@ -26,7 +26,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pod_account import outlasts_eviction_in_quota
-from kschedctl.simulation.records import Records
+from kschedctl.simulation.records import SILENT_GRACE, Records
 from kschedctl.simulation.replicas import resume_controller
 from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.session import Session
@@ -56,6 +56,7 @@ class Finish(Change):
         stalled: The rollouts whose controllers go on, but whose new pods do not become ready.
         first_attempts: What the scheduler does before that.
         lingering: The pods whose removal is tried in the cautious way.
+        soon: The seconds for which the question can wait for the quota of an evicted pod.
     """
 
     is_requested: ClassVar[bool] = False
@@ -66,6 +67,7 @@ class Finish(Change):
     stalled: tuple[Motion, ...] = ()
     first_attempts: FirstAttempts = field(default_factory=FirstAttempts)
     lingering: tuple[tuple[Key, Lingering], ...] = ()
+    soon: float = SILENT_GRACE
 
     @property
     def operations(self) -> list[Motion]:
@@ -90,7 +92,7 @@ class Finish(Change):
         for motion in sorted(self.motions, key=lambda motion: (motion.subject.kind == "Pod", -motion.kind.value)):
             _, namespace, name = motion.subject
             if motion.kind is MotionKind.EVICTION:
-                _replace_elsewhere(world, world.find(Node, name), motion.pods, resumed)
+                _replace_elsewhere(world, world.find(Node, name), motion.pods, resumed, self.soon)
             elif not motion.resumes_controller and (obj := world.find(type(motion.target), name, namespace)):
                 self._finish(world, motion, obj, resumed)
         for key, motion in resumed.items():
@@ -153,7 +155,7 @@ def _as_ready(pod: Pod) -> Pod:
 
 
 def _replace_elsewhere(
-    world: ApiState, node: Node | None, pods: Sequence[Key], resumed: Container[WorkloadKey]
+    world: ApiState, node: Node | None, pods: Sequence[Key], resumed: Container[WorkloadKey], soon: float
 ) -> None:
     """Remove pods at once, even those that are stuck terminating. No replacement goes to a node that is down."""
     is_down = node is not None and node.is_down
@@ -168,7 +170,7 @@ def _replace_elsewhere(
             world.delete_pod(pod, reason=FreedBy.EVICTION)
             continue
         world.evict_pod(replace(pod, metadata=replace(pod.metadata, deletion_timestamp=None)))
-        keeps_quota = is_down and outlasts_eviction_in_quota(world, pod)
+        keeps_quota = is_down and outlasts_eviction_in_quota(world, pod, soon)
         if keeps_quota and not is_replaced_after_termination(pod, world.find):
             world.put(stand_in_for(pod))
 

@@ -20,23 +20,28 @@ class Accounts:
     """The accounts of one question.
 
     Attributes:
+        soon: The seconds for which every workload of the release can wait.
         finishing: That of the simulations which finish what is under way.
         asking: That of the question's own simulations.
     """
 
     def __init__(self, release: ManifestSet) -> None:
         self._deadlines = _progress_deadlines(release)
-        shortest = min([SILENT_GRACE, *self._deadlines.values()])
-        self.finishing = PodAccount(shortest)
-        self.asking = PodAccount(shortest)
+        self.soon = min([SILENT_GRACE, *self._deadlines.values()])
+        self.finishing = PodAccount(self.soon)
+        self.asking = PodAccount(self.soon)
 
     def motions(self) -> list[Motion]:
         """Return one operation for each workload and kind of trust."""
         growing = self.asking.growing
         deadlines = [self._deadlines.get(key, SILENT_GRACE) for key in growing]
         deadline = min(deadlines or self._deadlines.values(), default=SILENT_GRACE)
-        # If no other workload gets pods, only a pod's own successor can wait for it.
-        own = (each for each in self.asking.trusted.values() if not each.has_successor or growing - {each.workload})
+        asked = self.asking.trusted.values()
+        # A workload loses nothing if it waits for another's pod as long as it would for its own.
+        longest = max((each.seconds or inf for each in asked if each.has_successor), default=0)
+        rivals = set(growing) if any(wait < longest for wait in growing.values()) else set()
+        # Without a rival, only a pod's own successor can wait for it.
+        own = (each for each in asked if not each.has_successor or rivals - {each.workload})
         entries = (*self.finishing.trusted.values(), *own)
         late = (each for each in entries if each.seconds is None or each.seconds > deadline)
         groups = group_pairs(((each.workload, each.may_return, each.seconds is None), each) for each in late)
