@@ -20,8 +20,8 @@ from kschedctl.workloads.workload import pod_template
 def system_with_default_level(cluster: KnownCluster) -> NodeSystem | None:
     """Return the system that has configured the API server, unless running pods show that its default was changed."""
     nodes = list(cluster.store.all(Node).values())
-    images = {node.status.node_info for node in list(filter(is_control_plane, nodes)) or nodes}
-    systems = {info and node_system(info.os_image) for info in images}
+    infos = {node.status.node_info for node in list(filter(is_control_plane, nodes)) or nodes}
+    systems = {node_system(info.os_image) if info else None for info in infos}
     system = systems.pop() if len(systems) == 1 else None
     if system is None or cluster.store.find(Namespace, "kube-system") is None:  # without it, the labels are unknown
         return None
