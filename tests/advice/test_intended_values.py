@@ -92,3 +92,12 @@ def test_mistyped_selector_of_a_tainted_pool_gets_the_value_and_the_toleration(c
     cluster = [labeled(m.node("a1"), {"pool": "general"}), labeled(m.node("g1", tainted=True), {"pool": "gpu"})]
 
     assert first_fix(command, cluster, [web(nodeSelector={"pool": "gpus"})])["kinds"] == ["typo", "toleration"]
+
+
+def test_node_that_follows_a_repair_says_what_it_is_for():
+    cluster = [labeled(m.node("a1"), {"disk": "ssd"}), *app("api", "a1", cpu=3000)]
+
+    fix = first_fix("gate --max-utilization cpu=80%", cluster, [web(nodeSelector={"disk": "sssd"})])
+
+    assert fix["kinds"] == ["typo", "new-node"]
+    assert "80% cpu" in fix["steps"][1]["consequence"]

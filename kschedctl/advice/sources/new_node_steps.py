@@ -26,6 +26,7 @@ from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.unhealthy_devices import unhealthy_devices
 from kschedctl.objects.well_known import ZONE
+from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.targets import find_nodes
@@ -34,6 +35,7 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.scenarios.headroom import missing_capacity
+from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.uneven_labels import selected_label_keys
@@ -159,7 +161,15 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         zones = node_type.zones or ("",)
         count_by_zone = Counter(zones[index % len(zones)] for index in range(node_count))
         additions = [_Addition(node_type, zone, count) for zone, count in count_by_zone.items()]
-        yield (_add_nodes_step(failures, additions),)
+        yield (replace(_add_nodes_step(failures, additions), purpose=_limit_in_words(headroom)),)
+
+
+def _limit_in_words(headroom: PoolHeadroom) -> str:
+    """Name a requirement as the user gave it. Only --max-utilization has a group of nodes."""
+    if headroom.group is None:
+        return f"a headroom of {headroom.percent:g}% {headroom.resource}"
+    pool = f" in pool {headroom.group.pool}" if headroom.group.pool else ""
+    return f"the limit of {100 - headroom.percent:g}% {headroom.resource}{pool}"
 
 
 def _addable_node_types(failures: Failures, nodes: Sequence[Node]) -> list[NodeType]:
@@ -195,10 +205,12 @@ def _add_nodes_step(failures: Failures, additions: Iterable[_Addition]) -> Chang
     """Return the step that adds nodes, with a warning if a stuck rollout would move a hostPort to a new node."""
     stuck = {rollout.workload for _, result in failures.failing for rollout in result.stuck_rollouts}
     moves_port = any(pod.workload in stuck and host_ports(pod.pod.spec) for pod in failures.pods)
+    are_displaced = any(pod.origin is PodOrigin.DISPLACED for pod in failures.pods)
     return ChangeStep(
         FixKind.NEW_NODE,
         risk=Risk.TRADE_OFF if moves_port else None,
         consequence=HOST_PORT_MOVES if moves_port else "",
+        purpose="the pods of a lost or drained node" if are_displaced else "all pods to fit",
         changes=tuple(
             replace_change(_like_node_in(zone, node_type, failures).add_nodes_change(zone, count), first=True)
             for node_type, zone, count in additions

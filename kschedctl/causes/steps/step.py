@@ -32,6 +32,7 @@ class ChangeStep(StepDescription, frozen=True):
         places: The workloads in which to make the changes, if `text` does not name them.
         scaled: The workload that gets more replicas, if any.
         origin: The candidates that `text` joins, with their test, if the step was found for one pod.
+        purpose: What new nodes are for, such as `all pods to fit`. Reports say that if they follow another step.
     """
 
     # These two fields are repeated so that they can be passed by position.
@@ -43,6 +44,7 @@ class ChangeStep(StepDescription, frozen=True):
     places: tuple[str, ...] = ()
     scaled: WorkloadKey | None = None
     origin: CandidateFix | None = None
+    purpose: str = ""
 
     @property
     def instructions(self) -> tuple[StepDescription, ...]:

@@ -173,8 +173,6 @@ def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str)
         instruction = lower_first(action.instruction)
         if len(changed) == 1 and changed <= others:
             separate.append(replace(action, instruction=f"For a separate problem, {instruction}"))
-        elif change.kind == "new-node" and own:
-            own.append(replace(action, instruction=f"So that all pods then fit, {instruction}"))
         else:
             own.append(action)
     return replace(step, actions=[*own, *separate])

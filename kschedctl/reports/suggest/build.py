@@ -110,7 +110,7 @@ def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change])
     reports: list[RemedyChange] = []
     for text, equal_steps in group_pairs((step.text, step) for step in _by_object(fix.steps)).items():
         if not text:
-            reports += _new_nodes(equal_steps, definitions)
+            reports += _new_nodes(equal_steps, definitions, states_purpose=bool(reports))
             continue
         reports.append(_step_report(equal_steps, definitions, editor, cluster_editor, fix.scope, earlier))
         earlier = [*earlier, *changes_of(equal_steps)]
@@ -336,7 +336,9 @@ def _sources(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[
             yield source
 
 
-def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[RemedyChange]:
+def _new_nodes(
+    steps: Sequence[ChangeStep], definitions: Definitions, *, states_purpose: bool
+) -> Iterator[RemedyChange]:
     """Add up the nodes of all steps, by type and zone."""
     nodes = {node.name: node for node in definitions.cluster.all(Node)}
     names_zones = len({node.metadata.labels.get(ZONE) for node in nodes.values()}) > 1
@@ -360,12 +362,14 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         lists_zones = any(len(count_by_zone) > 1 for count_by_zone in counts.values())
         separator = "; and " if lists_zones else ", and "
         riskiest = max(steps, key=lambda step: highest_risk([step]))
+        purposes = list(dict.fromkeys(step.purpose for step in steps if step.purpose and states_purpose))
+        purpose = f"The capacity is needed for {', and for '.join(purposes)}" if purposes else ""
         yield RemedyChange(
             kind="new-node",
             text=at_the_cost_of(_losses(steps), separator.join(phrases)),
             subject="",
             risk=str(highest_risk(steps)),
-            consequence=join_sentences(*loss_sentences(_losses(steps)), riskiest.effect),
+            consequence=join_sentences(*loss_sentences(_losses(steps)), purpose, riskiest.effect),
             losses=_losses(steps),
             commands=[],
             nodes=[
