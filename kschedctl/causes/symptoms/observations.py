@@ -28,7 +28,7 @@ from kschedctl.causes.naming import (
 from kschedctl.causes.pods.other_pods import repelled_workloads, selects
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.similar_names import closest_name, is_other_form
 from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, ZONE
@@ -114,7 +114,7 @@ def _node_label_clause(attempt: FailedAttempt, nodes: NamedNodes) -> str:
     # A long list is cut short, so the value that the user probably meant goes first.
     selected_value = (attempt.spec.node_selector or {}).get(label, "")
     similar_value = closest_name(selected_value, values)
-    values.sort(key=lambda value: value != similar_value)
+    values.sort(key=lambda value: (value != similar_value, not is_other_form(value, selected_value)))
 
     # Bystanders are nodes tainted for other pods. If one matches the label, a plain "the nodes" would be false.
     matching_reserved_nodes = attempt.origins.bystanders.difference(rejecting_nodes)
