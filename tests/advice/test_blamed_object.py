@@ -42,6 +42,30 @@ def test_jobs_that_cannot_start_are_deleted_before_a_node_is_added(command, wait
     assert with_fix(case, first)["verdict"] != "no"
 
 
+@pytest.mark.parametrize("command", ["explain", "gate", "simulate"])
+@pytest.mark.parametrize(("waiting", "deleted"), [("ImagePullBackOff", ["run-0", "run-1"]), (None, [])])
+def test_jobs_that_cannot_start_are_deleted_before_a_quota_is_raised(command, waiting, deleted):
+    cluster = [s.node("a1", cpu=16000), s.lease("a1"), m.quota({"requests.cpu": "4"}), *piled_up(waiting)]
+    case = Case(command, cluster, [WEB])
+
+    first = case.run().report["fixes"][0]
+
+    assert [change["object"]["name"] for change in first["changes"]] == (deleted or ["team"])
+    assert with_fix(case, first)["verdict"] != "no"
+
+
+@pytest.mark.parametrize(
+    ("age", "replicas", "comes_first"), [(30, 1, True), (0, 1, False), (30, 3, False)], ids=["stuck", "new", "too few"]
+)
+def test_repair_of_a_neighbor_comes_first_if_its_quota_is_enough(age, replicas, comes_first):
+    cluster = [s.node("a1", cpu=16000), s.lease("a1"), m.quota({"requests.cpu": "4"}), *broken_deployment(age)]
+
+    cause = cause_of(Case("gate", cluster, [m.deployment("web", replicas, m.pod_spec(2000))]).report())
+
+    assert cause["nextStepFirst"] == comes_first
+    assert ("shop/other" in cause["nextStep"]) == comes_first
+
+
 def test_running_jobs_stay():
     report = Case("gate", [s.node("a1"), s.lease("a1"), *piled_up(None)], [WEB]).run().report
 

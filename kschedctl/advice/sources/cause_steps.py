@@ -23,6 +23,7 @@ from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.admission import PolicyDenied
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.stages.quota import QuotaExceeded
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
@@ -58,6 +59,13 @@ def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         helps = partial(_helps, trials, failures, cause, refused.keys())
         steps = chain(_corrections(trials, cause, helps), filter(helps, candidate_steps(failures.definitions, cause)))
         yield from ((step,) for step in steps)
+
+
+def quota_holder_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Yield the deletions with which the diagnosis would free a quota from pods that cannot start."""
+    for key, cause in trials.question.causes.items():
+        if isinstance(cause, QuotaExceeded) and key in failures.blocked:
+            yield from ((step,) for step in candidate_steps(failures.definitions, cause))
 
 
 def _helps(

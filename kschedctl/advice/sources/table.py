@@ -11,7 +11,7 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.question import Failures, PodToFix
 from kschedctl.advice.sources.admission_steps import quota_steps, request_steps, restored_default_steps
 from kschedctl.advice.sources.anti_affinity_steps import job_label_steps, preferred_rule_steps
-from kschedctl.advice.sources.cause_steps import cause_steps
+from kschedctl.advice.sources.cause_steps import cause_steps, quota_holder_steps
 from kschedctl.advice.sources.limit_range_steps import limit_range_steps
 from kschedctl.advice.sources.new_node_steps import headroom_steps, node_steps
 from kschedctl.advice.sources.pdb_steps import overlap_steps, pdb_steps
@@ -62,6 +62,7 @@ SOURCES: Final = (
     StepSource(request_steps, FixKind.REQUEST),
     StepSource(restored_default_steps, FixKind.REVERT),
     StepSource(quota_steps, FixKind.QUOTA),
+    StepSource(quota_holder_steps, FixKind.SETTING, has_alternatives=True),
     StepSource(limit_range_steps, FixKind.QUOTA, has_alternatives=True),
     StepSource(stale_pod_steps, FixKind.MOVE),
     StepSource(old_revision_steps, FixKind.MOVE),

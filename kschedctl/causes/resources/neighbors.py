@@ -9,28 +9,21 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import LoadedCluster
-from kschedctl.causes.base import Remark, named
-from kschedctl.causes.facts import FailedAttempt, is_movable, pods_by_owner
-from kschedctl.causes.naming import kubectl_command, title, titles
-from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.suspect import SuspectField
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.causes.base import Remark
+from kschedctl.causes.facts import FailedAttempt
+from kschedctl.causes.naming import kubectl_command, title
+from kschedctl.causes.unstarted_pods import holders_remark, unstarted_pods
+from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import amount_phrase
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
-from kschedctl.simulation.records import RETRY_GRACE, Records, loaded_records
-from kschedctl.whatif.changes.changes import Delete
+from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready
 
-UNSTARTED_NEIGHBORS: Final = "UnstartedNeighbors"
 PREEMPTION_RISK: Final = "A higher PriorityClass would preempt pods there, which may fit nowhere else"
 _MEASURED_RESOURCES: Final = ("cpu", "memory")
 _MIN_SHARE_TO_BLAME: Final = 0.5
@@ -43,47 +36,14 @@ def held_by_unstarted_pods(attempt: FailedAttempt) -> Remark | None:
     baseline = attempt.cluster.baseline
     if main.cause.code not in SHORTAGES or main.too_large or not isinstance(baseline, LoadedCluster):
         return None
-    records = loaded_records(baseline)
-    # A CronJob's earlier runs are in the way of its next one. Any other workload replaces its own pods.
-    own = None if attempt.workload.kind == "CronJob" else attempt.workload
-    failing = {
-        record.id: (record, state) for record in attempt.pods_on(attempt.nodes) if (state := _state(records, record))
-    }
-    by_owner = pods_by_owner((record for record, _ in failing.values() if _held(attempt, record)), attempt.cluster)
-    by_owner = {owner: pods for owner, pods in sorted(by_owner.items()) if owner != own}
-    holders = [record for pods in by_owner.values() for record in pods]
-    if not holders or not _fit_without(attempt, holders):
+    pods = unstarted_pods(attempt.pods_on(attempt.nodes), loaded_records(baseline), attempt.workload)
+    holders = [pod for pod in pods if _held(attempt, pod.record)]
+    if not holders or not _fit_without(attempt, [pod.record for pod in holders]):
         return None
-
-    is_pod_limit = main.cause.code == CauseCode.TOO_MANY_PODS
-    resource = "pod slots" if is_pod_limit else main.cause.key
-    held = sum(_held(attempt, record) for record in holders)
-    room = plural(held, "pod slot") if is_pod_limit else amount_phrase(resource, held)
-    states = format_names(sorted({failing[record.id][1] for record in holders}), 2)
-    owners = titles(list(by_owner))
-    subject = (
-        owners if all(owner.kind == "Pod" for owner in by_owner) else f"{plural(len(holders), 'pod')} of {owners}"
-    )
-    return Remark(
-        UNSTARTED_NEIGHBORS,
-        f"{subject} {'hold' if holders[1:] else 'holds'} {room}, in {states}",
-        f"Repair {owners}, or delete what is not needed. Without those pods, there is enough room",
-        settings=tuple(Setting(object=named(owner), path="") for owner in by_owner),
-        candidates=_job_deletions(attempt, list(by_owner)),
-        commands=(kubectl_command("describe", "pod", holders[0].name, namespace=holders[0].namespace),),
-        reason=f"pods that cannot start hold the {resource} that it needs",
-        hint_comes_first=True,
-    )
-
-
-def _state(records: Records, record: PodRecord) -> str:
-    """Return why a pod of the input has not started, or "" if it runs or may only need more time."""
-    pod = records.store.pod((record.namespace, record.name))
-    if pod is None or is_ready(pod) or pod.is_terminating or not (pod.spec.node_name and is_movable(record)):
-        return ""
-    age = records.age(pod.metadata.creation_timestamp)
-    failures = records.container_failures(pod) if age is None or age > RETRY_GRACE else ()
-    return next((failure.reason for failure in failures), "")
+    held = sum(_held(attempt, pod.record) for pod in holders)
+    if main.cause.code == CauseCode.TOO_MANY_PODS:
+        return holders_remark(holders, plural(held, "pod slot"), "pod slots", attempt.loaded)
+    return holders_remark(holders, amount_phrase(main.cause.key, held), main.cause.key, attempt.loaded)
 
 
 def _held(attempt: FailedAttempt, record: PodRecord) -> int:
@@ -119,28 +79,6 @@ def _fit_without(attempt: FailedAttempt, holders: Sequence[PodRecord]) -> bool:
     request = _held(attempt, attempt.decision.pod)
     freed = (_free(attempt, node) + held for node, held in _held_by_node(attempt, holders).items())
     return sum(max(room, 0) // request for room in freed) >= _pending_count(attempt)
-
-
-def _job_deletions(attempt: FailedAttempt, owners: Sequence[WorkloadKey]) -> tuple[CandidateStep, ...]:
-    """Propose to delete the Jobs of some owners that have no ready pod. Other workloads are meant to stay."""
-    if not all(owner.kind in ("Job", "CronJob") for owner in owners):
-        return ()
-    store = attempt.loaded
-    pods = [pod for owner in owners for pod in store.descendant_pods(owner) if not pod.is_terminal]
-    job_of = {pod.full_name: store.ownership.owner_chain(pod)[0] for pod in pods}
-    jobs = sorted(set(job_of.values()) - {job_of[pod.full_name] for pod in pods if is_ready(pod)})
-    cron_jobs = [owner for owner in owners if owner.kind == "CronJob"]
-    repair = f"Also repair {titles(cron_jobs)}, or its runs fill the nodes again." if cron_jobs else ""
-    step = CandidateStep(
-        FixKind.SETTING,
-        f"Delete the {plural(len(jobs), 'stuck Job')} of {titles(owners)}"
-        if jobs[1:] and cron_jobs
-        else f"Delete {titles(jobs)}",
-        explicit_changes=tuple(Delete(Reference(*job).path) for job in jobs),
-        consequence=repair or "Correct it before you create it again.",
-        evidence=tuple(SuspectField(job, "") for job in jobs),
-    )
-    return (step,) if jobs else ()
 
 
 def with_request_advice(remark: Remark, attempt: FailedAttempt, neighbor: WorkloadKey) -> Remark:

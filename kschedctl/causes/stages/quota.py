@@ -14,32 +14,38 @@ from typing import TYPE_CHECKING, Self
 from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REPLICA_SET_COUNT
-from kschedctl.admission.quota import QuotaShortage, recorded_shortages
+from kschedctl.admission.quota import QuotaShortage, matches_scopes, recorded_shortages, total_usage
 from kschedctl.admission.refusal_wording import overhead_evidence, quota_shortage_text
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.causes.base import BlockedWorkload, Remark
+from kschedctl.causes.base import BlockedWorkload, FixOrder, Remark
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.default_limits import explicit_limit_advice
 from kschedctl.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak, quota_demand
+from kschedctl.causes.steps.candidate import CandidateStep
+from kschedctl.causes.unstarted_pods import holders_remark, unstarted_pods
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
+from kschedctl.objects.quantity import ZERO
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.quota import multiply
+from kschedctl.simulation.records import Records, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, quota_blocked_pods
 from kschedctl.whatif.changes.losses import with_price_of_restart
-from kschedctl.workloads import replica_count, workload_key
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.deployment import resolve_fenceposts
 from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.causes.stages.base import SettledState
+    from kschedctl.whatif.simulate import SimulationResult
 
 
 class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
@@ -52,6 +58,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         too_large: The resource of which no node has enough for one pod, so that no quota helps.
         states_growth: Whether `background` gives the earlier number of replicas.
         own_limit: The advice to replace a LimitRange default, if that makes a higher quota unnecessary.
+        unstarted: The remark on pods that cannot start, if the quota would be enough without them.
     """
 
     rule_kind = "ResourceQuota"
@@ -63,6 +70,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     too_large: str = ""
     states_growth: bool = False
     own_limit: Wording | None = None
+    unstarted: Remark | None = None
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return a copy that knows how much quota the rejected pods need together, and why they need it."""
@@ -108,7 +116,29 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             too_large=too_large,
             states_growth=states_growth,
         )
-        return cause if too_large else cause._with_remaining_pods(entry, cluster)
+        if too_large:
+            return cause
+        return cause._with_remaining_pods(entry, cluster).with_unstarted_pods(cluster.session, cluster.records)
+
+    def with_unstarted_pods(self, session: Session, records: Records) -> Self:
+        """Return a copy that blames the pods that cannot start, if all rejected pods would fit without them."""
+        namespace = self.workload.namespace
+        quotas = session.quotas.quotas_in(namespace)
+        quota = next((quota for quota in quotas if workload_key(quota) == self.reason.blocker), None)
+        if quota is None:
+            return self
+        pods = (session.find(namespace, pod.name) for pod in records.store.pods_in(namespace))
+        unstarted = unstarted_pods(filter(None, pods), records, self.workload)
+        holders = [pod for pod in unstarted if matches_scopes(quota, pod.record.pod)]
+        held = total_usage(quota, (pod.record.pod for pod in holders))
+        are_met = [limit.used + limit.requested <= limit.hard + held.get(limit.name, ZERO) for limit in self.totals]
+        if not (holders and are_met and all(are_met)):
+            return self
+        name = self.totals[0].name
+        amount = f"{format_quantity(name, str(held[name]))} of that quota's {name}"
+        remark = holders_remark(holders, amount, name, records.store)
+        background = (as_sentence(remark.text), *self.background)
+        return replace(self, unstarted=remark, background=background, fix_order=FixOrder.HINT_THEN_TESTED)
 
     def _usage_today(self, limit: QuotaShortage, cluster: SettledState) -> Iterator[str]:
         """Give the usage in the input, if the simulation has added to it before the quota refused a pod."""
@@ -264,14 +294,40 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         """Return a key that groups workloads by quota, but separates missing fields from exceeded limits."""
         return f"{super().key()} {bool(self.reason.unset_fields)}"
 
+    def own_settings(self) -> Iterator[Setting]:
+        """Yield the workloads that hold the quota in vain, if any do, before the quota itself."""
+        yield from self.unstarted.settings if self.unstarted else ()
+        yield from super().own_settings()
+
+    def candidates(self) -> Iterator[CandidateStep]:
+        """Also delete the Jobs that hold the quota in vain."""
+        yield from self.unstarted.candidates if self.unstarted else ()
+        yield from super().candidates()
+
     def hint(self) -> str:
         """Advise what the workload's owner can do alone, if anything, and then a higher quota."""
+        if self.unstarted:
+            return self.unstarted.hint
         advice = self.reason.next_step or self.words.advice
         return f"{self.own_limit.advice}. Otherwise, {lower_first(advice)}" if self.own_limit else advice
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        return list(self.own_limit.commands) if self.own_limit else super().hint_commands()
+        advice = self.unstarted or self.own_limit
+        return list(advice.commands) if advice else super().hint_commands()
+
+
+def causes_with_unstarted_pods(result: SimulationResult) -> dict[WorkloadKey, QuotaExceeded]:
+    """Return the cause of each workload of a simulation whose quota is held by pods that cannot start."""
+    session = result.session
+    exceeded = session.quotas.exceeded_limits(quota_blocked_pods(result.unscheduled))
+    reasons = {pod.workload: pod.blocked for pod in result.unscheduled if pod.blocked and pod.blocked_by_quota}
+    causes = {}
+    for key, reason in reasons.items():
+        totals = tuple(limit for quota, limit in exceeded if workload_key(quota) == reason.blocker)
+        cause = QuotaExceeded(code=str(reason.code), workload=key, reason=reason, totals=totals)
+        causes[key] = cause.with_unstarted_pods(session, loaded_records(session.autoscaling.loaded))
+    return {key: cause for key, cause in causes.items() if cause.unstarted}
 
 
 def _existing_objects(cluster: SettledState) -> Store:

@@ -18,8 +18,8 @@ from kschedctl.causes.nodes.contradicting_requirements import ContradictingRequi
 from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
 from kschedctl.causes.reasons import Narrowing, ReasonGroup
 from kschedctl.causes.rejection import FilterRejection, origin_of
-from kschedctl.causes.resources.neighbors import UNSTARTED_NEIGHBORS
 from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.unstarted_pods import UNSTARTED_NEIGHBORS
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode

@@ -27,6 +27,7 @@ from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.sources.pdb_steps import pdb_trials
 from kschedctl.advice.sources.priority_steps import priority_options
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
+from kschedctl.causes.stages.quota import causes_with_unstarted_pods
 from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.errors import UsageError
@@ -97,6 +98,7 @@ def trial_question(
         return [caveat.proposals for caveat in caveats if caveat.blocks and counts_blocker(caveat)]
 
     first_pods = {pod.workload: pod for pod in reversed(first.pending)}
+    causes = {key: cause for key, pod in first_pods.items() if (cause := cause_of_pod(pod))}
     return TrialQuestion(
         session=cluster.session,
         options=trial_options(options),
@@ -107,7 +109,7 @@ def trial_question(
         find_failures=find_failures,
         blocked_pod=blocked_pod,
         proposals_of_blockers=proposals_of_blockers,
-        causes={key: cause for key, pod in first_pods.items() if (cause := cause_of_pod(pod))},
+        causes={**causes_with_unstarted_pods(first), **causes},
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
         mismatches={pod.workload: _mismatches(pod) for pod in reversed(first.unscheduled)},
