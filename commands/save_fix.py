@@ -76,7 +76,9 @@ def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None
         print_stderr(f"appended the fix to the changes in {fix_file.path}", "note")
     if fix.destroys_data:
         print_stderr("the saved fix can erase the data of a volume, if it is made in the cluster", "warning")
-    if fix.proof in _PROOF_WARNINGS:
+    if fix.doubt:
+        print_stderr(f"the answer is uncertain with the saved fix: {fix.doubt}", "warning")
+    elif fix.proof in _PROOF_WARNINGS:
         print_stderr(_PROOF_WARNINGS[fix.proof], "warning")
 
 

@@ -73,6 +73,7 @@ class Fix(Struct, frozen=True):
         bearing: Whether it repairs the cause.
         reach: How much passes with the fix.
         depends_on_order: Whether the fix works only in some orders of events.
+        doubt: Why the answer with the fix is uncertain, if it depends on what is under way in the cluster.
         obstacle: Why the fix has failed its test, if it has.
         helps: The workloads that are blocked without the fix, and not with it.
         remaining: The workloads that still lack pods.
@@ -91,6 +92,7 @@ class Fix(Struct, frozen=True):
     bearing: Bearing = Bearing.ROOM
     reach: FixReach = FixReach.ONE_POD
     depends_on_order: bool = False
+    doubt: str = ""
     obstacle: Wording | None = None
     helps: frozenset[WorkloadKey] = frozenset()
     remaining: frozenset[WorkloadKey] = frozenset()
@@ -161,6 +163,6 @@ class Fix(Struct, frozen=True):
             or self.may_be_refused
             or any(Trait.ASSUMED in kind.traits for kind in self.kinds)
         )
-        if rests_on_assumption:
+        if rests_on_assumption or self.doubt:
             return "assumed"
         return "some-orders" if self.depends_on_order else "passes"

@@ -142,6 +142,8 @@ class FixOutcome(Struct, frozen=True):
     """The workloads that are known to be blocked, apart from those in `simulations`."""
     depends_on_order: bool = False
     """Whether the command finds a failure in some orders of events only."""
+    doubt: str = ""
+    """Why the answer is uncertain, as a clause, if it depends on what is under way in the cluster."""
     obstacle: Wording | None = None
     """Why the changes fail, if a report should say so. Its reason is empty if they have no effect at all."""
 

@@ -100,7 +100,8 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
         Proof,
         doc(
             "`passes` if the answer is then yes, `some-orders` if only in some orders of events, `partial` if it is "
-            "still no, `one-pod` if only one pod was scheduled with it, and `assumed` if a repair is assumed to work."
+            "still no, `one-pod` if only one pod was scheduled with it, and `assumed` if a repair is assumed to work, "
+            "or if it has a `doubt`."
         ),
     ]
     risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`. Most of the last kind need --suggest.")]
@@ -123,6 +124,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     ] = False
     remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
     depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
+    doubt: Annotated[str, doc("Why the answer with it is uncertain, if it depends on what is under way.")] = ""
     may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
     placement: Annotated[FixPlacement | None, doc("If it is for one workload: where its pod goes.")] = None
 

@@ -177,6 +177,7 @@ def limited_by(fix: Fix, outcome: FixOutcome) -> Fix:
         fix,
         reach=min(fix.reach, reach),
         depends_on_order=fix.depends_on_order or outcome.depends_on_order,
+        doubt=fix.doubt or outcome.doubt,
         helps=fix.helps - outcome.remaining,
         remaining=fix.remaining | outcome.remaining,
         obstacle=outcome.obstacle,
@@ -217,6 +218,11 @@ def beside_other_failures(report: _Report, proof: Proof) -> _Report:
 def as_assumed(report: _Report) -> _Report:
     """Set the `proof` in the report of a fix that was tested in another form than the user has to write."""
     return replace(report, proof="assumed")
+
+
+def with_doubt(report: _Report, doubt: str) -> _Report:
+    """Lower the `proof` in the report of a fix that passes, if it has a `doubt` in another state of the cluster."""
+    return replace(as_assumed(report), doubt=doubt) if doubt else report
 
 
 def with_proof(build_report: Callable[..., _Report], *, passes: bool) -> _Report:

@@ -122,6 +122,8 @@ def check(
 
     def ask(at_rest: PreparedSimulation, progress: Observer) -> Check:
         changed = with_change_groups_applied(at_rest.cluster, change_groups, may_target_manifests=False, manifests=())
+        if fix := at_rest.options.changes[len(options.changes) :]:
+            changed = with_changes_applied(changed, fix)
         return _check(changed, question, list(DisruptionKind), progress, as_loaded=cluster)
 
     options = SimulationOptions(changes=[change for changes, _ in change_groups for change in changes])

@@ -27,6 +27,7 @@ from kschedctl.operations.shared.answer import SimulatedQuestion, answer
 from kschedctl.operations.shared.at_rest import answer_at_rest
 from kschedctl.operations.shared.early_verdict import announce_verdict
 from kschedctl.operations.shared.fixes.scale_down import with_scale_down_fixes
+from kschedctl.operations.shared.futures import RunChange
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -97,14 +98,16 @@ def drain(
         narrowed = with_unrelated_pods(at_rest.cluster, partial(may_be_awaited_by_drain, at_rest))
         return _drain(replace(at_rest, cluster=narrowed), question, progress)
 
-    def run_change(session: Session, first: Sequence[Change]) -> DrainSimulation:
-        spec = prepared.plan(measures_slack=True)
+    def run_change(request: PreparedSimulation, session: Session, first: Sequence[Change]) -> DrainSimulation:
+        spec = request.plan(measures_slack=True)
         spec = replace(spec, changes=[*first, *spec.changes, *map(Cordon, question.nodes)])
         drain_options = _drain_options(question)
-        return drain_nodes(session, prepared.scheduling, question.nodes, drain_options=drain_options, spec=spec)
+        return drain_nodes(session, request.scheduling, question.nodes, drain_options=drain_options, spec=spec)
 
-    at_once = run_change if question.upgrade is None else None
-    return answer_at_rest(prepared, ask, observer, nodes=question.nodes, run_change=at_once)
+    def change_of(request: PreparedSimulation) -> RunChange | None:
+        return partial(run_change, request) if question.upgrade is None else None
+
+    return answer_at_rest(prepared, ask, observer, nodes=question.nodes, change_of=change_of)
 
 
 def _drain_options(question: DrainQuestion) -> DrainOptions:

@@ -12,7 +12,7 @@ from kschedctl.advice.search.proof import in_scenario, limited_by
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults
-from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
+from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials, doubt_under_way
 from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer
@@ -93,7 +93,14 @@ def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fi
     is_promising = all(fix.is_complete for fix in firsts)
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
-        return FixOutcome() if is_promising and all(rerun(changes).report.passed for rerun in reruns) else STILL_FAILS
+        if not is_promising:
+            return STILL_FAILS
+        doubt = ""
+        for rerun in reruns:
+            if not (report := rerun(changes).report).passed:
+                return STILL_FAILS
+            doubt = doubt or doubt_under_way(report.caveats)
+        return FixOutcome(doubt=doubt)
 
     best = fix_for_all_parts(firsts, ask)
     return [best, *(fix for fix in fixes if fix.changes != best.changes)] if best else list(fixes)

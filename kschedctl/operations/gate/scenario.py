@@ -61,6 +61,7 @@ from kschedctl.whatif.simulate import SimulationResult
 
 if TYPE_CHECKING:
     from kschedctl.operations.gate.failed_trials import FailedLosses
+    from kschedctl.operations.shared.fixes.other_states import TryFix
     from kschedctl.operations.shared.since.search import SinceResult
 
 
@@ -80,7 +81,7 @@ class _Draft(Struct, frozen=True):
     """A run in one state of the cluster. Only the state that is reported gets what no verdict rests on."""
 
     run: ScenarioRun
-    completed: Callable[[], ScenarioRun]
+    complete: Callable[[ScenarioRun], ScenarioRun]
 
 
 class _Evaluation(Struct, frozen=True):
@@ -125,11 +126,31 @@ def run_scenario(
         expectations = scenario.expectations
         narrowed = _with_unrelated_pods(at_rest, expectations)
         baseline = Baseline(
-            narrowed, question, expectations, release, revisions.base, progress, workers, only_new, only_shown_fixes
+            narrowed,
+            question.with_changes_of(at_rest),
+            expectations,
+            at_rest.release,
+            revisions.base,
+            progress,
+            workers,
+            only_new,
+            only_shown_fixes,
         )
         return _run_revisions(scenario, baseline, revisions, open_stdin, unused_paths)
 
-    return answer_at_rest(prepared, ask, observer, _outcome_of, run_change=running_plan(prepared)).completed()
+    draft = answer_at_rest(prepared, ask, observer, _outcome_of, change_of=running_plan, verify_fixes=_with_doubts)
+    return draft.complete(draft.run)
+
+
+def _with_doubts(draft: _Draft, try_fix: TryFix[_Draft]) -> _Draft:
+    """Add what other states of the cluster show to the scenario's report, and to the fixes for the whole gate."""
+    from kschedctl.operations.shared.fixes.other_states import doubts_about  # only a failure needs it
+
+    run = draft.run
+    doubts = doubts_about(draft, lambda each: each.run.report.fixes, try_fix)
+    larger = doubts.harder.run.fixes[:1] if doubts.harder else ()
+    fixes = (replace(fix, doubt=doubts.about(report)) for fix, report in zip(run.fixes, run.report.fixes, strict=True))
+    return replace(draft, run=replace(run, report=doubts.added_to(run.report), fixes=[*larger, *fixes]))
 
 
 def _outcome_of(draft: _Draft) -> Standing:
@@ -165,16 +186,16 @@ def _run_revisions(
         fixes = in_scenario(fixes, scenario.name)
     run = ScenarioRun(report, fixes, diagnosis.blocked, PreparedSimulation(cluster, baseline.question, release))
 
-    def completed() -> ScenarioRun:
+    def complete(final: ScenarioRun) -> ScenarioRun:
         impact = None
         if evaluation.comparison is not None:
             reach = evaluation.comparison.reach
             margins = _margins(reach, scenario.expectations, evaluation.outcomes, baseline.observer)
             impact = change_impact(reach.impact, margins, release)
         sources = repository_sources(scenario, verdict, impact, release, open_stdin, report.causes)
-        return replace(run, report=replace(report, impact=impact, repository_sources=list(sources)))
+        return replace(final, report=replace(final.report, impact=impact, repository_sources=list(sources)))
 
-    return _Draft(run, completed)
+    return _Draft(run, complete)
 
 
 def _with_unrelated_pods(prepared: PreparedSimulation, expectations: Expectations) -> Cluster:

@@ -1,15 +1,18 @@
 """Ask a question about the cluster that the input is becoming.
 
 What is certain finishes first. What only may finish is tried both ways, and is a doubt if that changes the answer.
+The same goes for the answer with a fix.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import fix_errors
 from kschedctl.errors import KschedError
 from kschedctl.findings.checks.motion import deciding_motions, not_finished
 from kschedctl.findings.finding import Finding
@@ -21,6 +24,7 @@ from kschedctl.operations.shared.futures import Futures, Guesses, RunChange, at_
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.diagnostic.subject import predicted_state
 from kschedctl.reports.model import Blocked, Caveat
+from kschedctl.reports.summaries import caveat_of
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
@@ -29,6 +33,9 @@ from kschedctl.whatif.motion.question_targets import QuestionTargets
 from kschedctl.whatif.motion.trusted_pods import Accounts
 from kschedctl.whatif.motion.under_way import Motion, MotionKind
 from kschedctl.whatif.simulate import SimulationResult, simulate
+
+if TYPE_CHECKING:
+    from kschedctl.operations.shared.fixes.other_states import StateTrial, TryFix
 
 R = TypeVar("R")
 
@@ -72,6 +79,12 @@ class Standing(NamedTuple):
         return self.severity > other.severity or (self.severity != _FAILS and self.cost > other.cost)
 
 
+def _with_doubts_about_fixes(report: Any, try_fix: TryFix[Any]) -> Any:
+    from kschedctl.operations.shared.fixes.other_states import doubts_about  # only a no needs it
+
+    return doubts_about(report, lambda each: each.fixes, try_fix).added_to(report)
+
+
 def answer_at_rest(
     prepared: PreparedSimulation,
     ask: Callable[[PreparedSimulation, Observer], R],
@@ -80,8 +93,9 @@ def answer_at_rest(
     *,
     nodes: Sequence[str] = (),
     references: Sequence[str] = (),
-    run_change: RunChange | None = None,
+    change_of: Callable[[PreparedSimulation], RunChange | None] = lambda _: None,
     shows_workloads: bool = False,
+    verify_fixes: Callable[[R, TryFix[R]], R] | None = _with_doubts_about_fixes,
 ) -> R:
     """Return what `ask` answers once what is under way has finished.
 
@@ -92,25 +106,41 @@ def answer_at_rest(
         outcome_of: Sums up an answer.
         nodes: The nodes that the question names, apart from those of its changes.
         references: The same for other objects.
-        run_change: Set if the user may start the change now, without waiting.
+        change_of: Returns the change of a request, if the user may start it now, without waiting.
         shows_workloads: Whether the answer is what the controllers do next, so that they must not have done it yet.
+        verify_fixes: Adds to a no what the other states show about its fixes. None if an answer has no fixes.
     """
     cluster = prepared.cluster
     if cluster.is_at_rest or prepared.options.single_pass:
         return ask(prepared, observer)
 
-    def ask_about(state: Cluster, progress: Observer) -> R:
-        return ask(prepared if state is cluster else replace(prepared, cluster=state), progress)
+    def ask_about(request: PreparedSimulation, state: Cluster, progress: Observer) -> R:
+        return ask(request if state is request.cluster else replace(request, cluster=state), progress)
 
     motions = motions_in(cluster)
     if motions and cluster.transport is not None:
-        return ask_about(at_rest_with_finding(cluster, not_finished(motions)), observer)
-    own_motions = _own_motions(prepared, motions, nodes, references, shows_workloads) if motions else ()
+        return ask_about(prepared, at_rest_with_finding(cluster, not_finished(motions)), observer)
     accounts = Accounts(prepared.release)
-    with accounts.finishing.opened():
-        futures = Futures(cluster, prepared.scheduling, motions, own_motions, accounts.soon)
-    shows_present = shows_workloads and bool(motions) and bool(untried_pods(cluster.records))
-    return _Answers(futures, accounts, ask_about, outcome_of, shows_present).best(observer, run_change)
+
+    def answers_to(request: PreparedSimulation, *, shows_workloads: bool = False) -> _Answers[R]:
+        own_motions = _own_motions(request, motions, nodes, references, shows_workloads) if motions else ()
+        with accounts.finishing.opened():
+            futures = Futures(request.cluster, request.scheduling, motions, own_motions, accounts.soon)
+        shows_present = shows_workloads and bool(motions) and bool(untried_pods(cluster.records))
+        return _Answers(futures, accounts, partial(ask_about, request), outcome_of, change_of(request), shows_present)
+
+    answers = answers_to(prepared, shows_workloads=shows_workloads)
+    report = answers.best(observer)
+
+    def try_fix(changes: Sequence[Change]) -> StateTrial[R]:
+        observer.progress("Checking whether what is under way decides a fix", 0, None)
+        return answers_to(prepared.for_trial_of(changes)).as_trial(answers)
+
+    may_have_fixes = cluster.options.fixes and cluster.transport is None and outcome_of(report).severity == _FAILS
+    if verify_fixes and may_have_fixes and answers.has_other_states:
+        with fix_errors():
+            return verify_fixes(report, try_fix)
+    return report
 
 
 def _own_motions(
@@ -129,7 +159,7 @@ def _own_motions(
 
 
 def running_plan(prepared: PreparedSimulation) -> RunChange | None:
-    """Return the `run_change` of a question that only applies manifests and changes, if it has any."""
+    """Return the change of a question that only applies manifests and changes, if it has any."""
     spec = prepared.plan(manifests=_applied_objects(prepared), pruned=_pruned_objects(prepared))
     spec = replace(spec, count_excess_pods=True, measures_slack=True)
 
@@ -159,8 +189,10 @@ class _Answers(Generic[R]):
         accounts: Accounts,
         ask: Callable[[Cluster, Observer], R],
         outcome_of: Callable[[R], Standing],
+        run_change: RunChange | None,
         shows_present: bool,
     ) -> None:
+        self._run_change = run_change
         self._futures = futures
         self._accounts = accounts
         self._shows_present = shows_present
@@ -168,7 +200,7 @@ class _Answers(Generic[R]):
         self._outcome_of = outcome_of
         self._outcomes: dict[Guesses, Standing] = {}
 
-    def best(self, observer: Observer, run_change: RunChange | None) -> R:
+    def best(self, observer: Observer) -> R:
         """Return the answer in the expected state. If another differs, return the better one with a doubt."""
         futures = self._futures
         with self._accounts.finishing.opened():
@@ -187,7 +219,7 @@ class _Answers(Generic[R]):
             if outcome.severity != _FAILS and self._outcome(other).is_worse_than(outcome):
                 other = self._closest(expected, other, lambda each: each.is_worse_than(outcome))
                 return self._with_doubt(expected, other, observer)
-        if outcome.severity != _FAILS and run_change and (race := self._race(run_change)):
+        if outcome.severity != _FAILS and (race := self._race()):
             return self._ask(at_rest_with_finding(cluster, race), observer)
         if self._shows_present and cluster is not futures.present:
             present_report = self._ask(futures.present, SILENT)
@@ -195,8 +227,39 @@ class _Answers(Generic[R]):
                 return present_report
         return report
 
-    def _race(self, run_change: RunChange) -> Finding | None:
-        return self._futures.race_with(run_change) or self._futures.race_with_untried_pods(run_change)
+    @property
+    def has_other_states(self) -> bool:
+        """Whether a yes could be overturned. That is known after `best`."""
+        return not self._futures.is_settled
+
+    def as_trial(self, without_fix: _Answers[R]) -> StateTrial[R]:
+        """Try a question with a fix as `best` would. The search has shown that it passes in the expected state."""
+        from kschedctl.operations.shared.fixes.other_states import StateTrial  # only a no needs it
+
+        futures = self._futures
+        futures.distrust(self._accounts.motions())  # the search has added the pods that its fixes take on trust
+        expected = futures.expected
+        trial = StateTrial[R](lambda: self._outcome(expected).severity == _PASSES)
+
+        def is_worse(outcome: Standing) -> bool:
+            return outcome.is_worse_than(Standing(_PASSES)) and outcome.is_worse_than(self._outcome(expected))
+
+        harder = next((other for other in self._alternatives(fails=False) if is_worse(self._outcome(other))), None)
+        doubt = (
+            self._race() if harder is None else self._open_doubt(expected, self._closest(expected, harder, is_worse))
+        )
+        if doubt is None or not caveat_of(doubt, futures.present.allowed_caveats).is_open:
+            return trial
+        search = None if harder is None else partial(without_fix._answer_in, harder)
+        return trial._replace(doubt=doubt.message, search_harder_state=search)
+
+    def _answer_in(self, guesses: Guesses) -> R:
+        return self._ask(self._futures.cluster(guesses), SILENT)
+
+    def _race(self) -> Finding | None:
+        if self._run_change is None:
+            return None
+        return self._futures.race_with(self._run_change) or self._futures.race_with_untried_pods(self._run_change)
 
     def _holds_in_every_state(self, verdict: str) -> bool:
         """Return whether a verdict in the expected state is final. Which states test a yes is known only later."""
@@ -240,11 +303,15 @@ class _Answers(Generic[R]):
         # A pod that may recover is no decision of the scheduler, and would make the present a failure.
         shows_present = self._shows_present and all(motion.kind is not MotionKind.RECOVERY for motion in better)
         state = self._futures.present if shows_present else self._futures.cluster(better)
+        return self._ask(at_rest_with_finding(state, self._open_doubt(better, worse)), observer)
+
+    def _open_doubt(self, better: Guesses, worse: Guesses) -> Finding:
+        """Return the doubt between two states, and prefer one that the user has not accepted."""
         doubt = self._doubt(better, worse)
-        allowed = state.allowed_caveats
+        allowed = self._futures.present.allowed_caveats
         if doubt.check.former_id in allowed and doubt.check.id not in allowed:
-            doubt = self._doubt_beyond_rollouts(better) or doubt
-        return self._ask(at_rest_with_finding(state, doubt), observer)
+            return self._doubt_beyond_rollouts(better) or doubt
+        return doubt
 
     def _doubt_beyond_rollouts(self, better: Guesses) -> Finding | None:
         """Return the doubt that remains if the user accepts only that about rollouts and scaling."""

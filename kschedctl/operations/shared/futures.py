@@ -103,6 +103,11 @@ class Futures:
         return [motion for motion in (*self._motions, *self._trusted) if not motion.is_certain]
 
     @property
+    def is_settled(self) -> bool:
+        """Whether there is only one state, and nothing that a change could race with."""
+        return not (self.uncertain or _rivals(self._motions) or self._has_due_pods)
+
+    @property
     def expected(self) -> Guesses:
         """The guesses to try first."""
         return frozenset(motion for motion in self.uncertain if motion.is_expected)
@@ -119,7 +124,7 @@ class Futures:
     def race_with(self, run_change: RunChange) -> Finding | None:
         """Return what goes wrong with a change only if it does not wait, or if other pods get other nodes first."""
         finish = self._finish(self.expected)
-        if not (rivals := [each for each in finish.motions if each.resumes_controller or each.takes_capacity]):
+        if not (rivals := _rivals(finish.motions)):
             return None
         finished = self._finished_with(self.expected)
         afterward = run_change(self._with_objects(finished.objects).session, [])
@@ -141,10 +146,8 @@ class Futures:
 
     def race_with_untried_pods(self, run_change: RunChange) -> Finding | None:
         """Return what goes wrong with a change only because the scheduler decides the pods of the input first."""
-        records = self._cluster.records
-        is_due = records.time.is_known and any(is_untried(records, pod) for pod in untried_pods(records))
         calls_extenders = self._cluster.transport is not None
-        if calls_extenders or not (is_due and (attempts := self._first_attempts).places):
+        if calls_extenders or not (self._has_due_pods and (attempts := self._first_attempts).places):
             return None
         afterward = run_change(self.present.session, [BindFirst(attempts)])
         if not (afterward.affected_workloads or afterward.evictions):
@@ -152,6 +155,11 @@ class Futures:
         at_once = run_change(self.present.session, [attempts])
         problem = _further_problem(afterward, at_once.affected_workloads, len(at_once.evictions))
         return scheduled_first([key for key, _ in attempts.places], problem) if problem else None
+
+    @property
+    def _has_due_pods(self) -> bool:
+        records = self._cluster.records
+        return records.time.is_known and any(is_untried(records, pod) for pod in untried_pods(records))
 
     def _finish(self, guesses: Guesses) -> Finish:
         motions = tuple(motion for motion in self._motions if motion.is_certain or motion in guesses)
@@ -191,6 +199,10 @@ class Futures:
         changed = replace(cluster, objects=objects, autoscaling=replace(settings, loaded=loaded), is_at_rest=True)
         vars(changed)["_similar_session"] = cluster.session
         return changed
+
+
+def _rivals(motions: Sequence[Motion]) -> list[Motion]:
+    return [motion for motion in motions if motion.resumes_controller or motion.takes_capacity]
 
 
 def _further_problem(result: SimulationResult, stuck_anyway: Collection[WorkloadKey], victim_count: int) -> str:

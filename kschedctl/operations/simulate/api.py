@@ -79,6 +79,10 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
         options = super().scheduling(base)
         return replace(options, every_failure=self.detail, score_single=self.detail, reuse=not self.detail)
 
+    def with_changes_of(self, request: PreparedSimulation) -> SimulationQuestion:
+        """Return the question with the changes of a request that was made from it, which may include a fix."""
+        return replace(self, changes=request.options.changes, change_texts=request.options.change_texts)
+
 
 _DEFAULT_QUESTION = SimulationQuestion()
 
@@ -99,9 +103,12 @@ def simulate(
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     if question.replay or question.arrivals is not None:  # a replay starts at the instant of the input
         return _simulate(prepared, observer, question, stdin)
-    run_change = running_plan(prepared)
-    ask = partial(_simulate, question=question, stdin=stdin)
-    return answer_at_rest(prepared, ask, observer, run_change=run_change, shows_workloads=run_change is None)
+    has_change = running_plan(prepared) is not None
+
+    def ask(at_rest: PreparedSimulation, progress: Observer) -> Simulation:
+        return _simulate(at_rest, progress, question.with_changes_of(at_rest), stdin)
+
+    return answer_at_rest(prepared, ask, observer, change_of=running_plan, shows_workloads=not has_change)
 
 
 def _simulate(
@@ -189,8 +196,7 @@ def _diagnose(
         return replace(report, cluster=summary, notes=notes, note_kinds=kinds, background_notes=background_notes)
 
     def ask_again(changed: PreparedSimulation) -> Simulation:
-        changed_question = replace(question, changes=changed.options.changes, change_texts=None)
-        return simulate_with_report(changed.cluster, changed_question, changed.release).report
+        return simulate_with_report(changed.cluster, question.with_changes_of(changed), changed.release).report
 
     main = Question(simulate_and_resume)
     simulated = SimulatedQuestion(

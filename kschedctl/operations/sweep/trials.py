@@ -102,7 +102,8 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
             lambda at_rest, _: _run_scenario(at_rest, trial),
             SILENT,
             _outcome_of,
-            run_change=running_plan(prepared),
+            change_of=running_plan,
+            verify_fixes=None,
         )
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)

@@ -85,8 +85,10 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
         yield f"No value was found for all of that. It is set in {templates or 'the chart'}."
     elif fix.may_be_refused:
         yield "An admission policy or webhook may refuse the change."
-    elif fix.proof == "assumed" or _assumes_repair(fix):
+    elif (fix.proof == "assumed" and not fix.doubt) or _assumes_repair(fix):
         yield from _assumptions(fix)
+    if fix.doubt:
+        yield f"The answer is then uncertain: {fix.doubt}."
     if fix.remaining and fix.scope != "workload":
         yield f"That does not help {format_names(list(map(without_kind, fix.remaining)), 2)}."
     elif fix.proof == "partial" and not (fix.remaining or fix.removes_cause):

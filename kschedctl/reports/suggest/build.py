@@ -87,6 +87,7 @@ def fix_report(fix: Fix) -> FixReport:
         repairs_cause=fix.bearing is Bearing.REPAIR,
         remaining=sorted(map(str, fix.remaining)),
         depends_on_order=fix.depends_on_order,
+        doubt=fix.doubt,
         may_be_refused=fix.may_be_refused,
         placement=_placement(fix) if is_for_workload else None,
     )

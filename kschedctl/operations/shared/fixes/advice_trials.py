@@ -18,6 +18,7 @@ from kschedctl.advice.definitions import change_target
 from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.causes.base import key_of_named
+from kschedctl.findings.checks.motion import UNDER_WAY
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
@@ -121,7 +122,12 @@ def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Seque
     if not (after.simulated == "yes" or remaining) or _keeps_doubt(problem.source, doubts):
         return NO_BETTER
     has_race = any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts)
-    return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race)
+    return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race, doubt=doubt_under_way(doubts))
+
+
+def doubt_under_way(caveats: Sequence[Caveat]) -> str:
+    """Return how an answer depends on what is under way in the cluster, if it does."""
+    return next((caveat.reason for caveat in caveats if caveat.is_open and caveat.code == UNDER_WAY.id), "")
 
 
 def _blames_patched_object(failure: _Problem, proposal: Proposal) -> bool:
