@@ -51,6 +51,11 @@ class NodeGroups:
         """Return the nodes of a workload, and those of all that compete with it."""
         return self._group_by_node.get(next(iter(self.nodes_of(workload)), ""), frozenset())
 
+    @property
+    def by_workload(self) -> dict[WorkloadKey, frozenset[str]]:
+        """The group of each workload."""
+        return {workload: self.group_of(workload) for workload in self._nodes_by_workload}
+
     def reached_from(self, nodes: Iterable[str]) -> set[str]:
         """Return some nodes, and all others of their groups."""
         groups = {self._group_by_node.get(node) or frozenset([node]) for node in nodes}

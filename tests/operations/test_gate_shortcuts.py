@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from kschedctl.operations.gate import scenario
+from kschedctl.operations.gate import largest_size, scenario
 from kschedctl.whatif.scenarios import loss_comparison, margins
 from kschedctl.whatif.scenarios.loss_comparison import ComparedPools, _Runs
 from kschedctl.whatif.scenarios.loss_trials import LossMeasurement
@@ -13,6 +13,7 @@ from tests.support import manifests as m
 from tests.support.pull_requests import app
 
 SURVIVE = ("--survive", "nodes=1", "--fail-mode", "gone", "--no-fixes")
+WITH_FIXES = (*SURVIVE[:-1], "--orders", "4")
 NODES = [m.node(f"{zone}{number}", zone) for zone in "ab" for number in (1, 2)]
 
 
@@ -58,6 +59,51 @@ def test_lazy_base_gives_the_same_report(gate, monkeypatch, seed):
     monkeypatch.setattr(loss_comparison._Side, "failures", lambda *args: failures(*args[:3]))
 
     assert gate(*arguments, nodes=NODES)[1] == lazy
+
+
+def growth_in_short_pool(seed):
+    """Return two revisions for a pool that lacks the capacity for the loss of a node in both."""
+    rng = random.Random(seed)
+    base = [app(f"app{index}", 3, rng.choice((900, 1000, 1100))) for index in range(4)]
+    return [*base, app("web", 1, 200)], [*base, app("web", rng.randint(8, 10), 200)]
+
+
+def smaller_size(report):
+    (fix,) = (fix for fix in report["fixes"] if fix["kinds"] == ["undo"])
+    return fix["changes"][0]["patch"][0]["value"], fix["text"].endswith(" passes")
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_candidates_share_the_base_and_give_the_same_report(gate, monkeypatch, seed):
+    arguments = (*growth_in_short_pool(seed), *WITH_FIXES)
+    monkeypatch.setattr(largest_size, "_CYCLES_TO_STEP_UP", 10**6)
+    measurements = loss_comparison.KnownBases.measurements
+    used = []
+    monkeypatch.setattr(
+        loss_comparison.KnownBases, "measurements", lambda *args: used.append(measurements(*args)) or used[-1]
+    )
+    _, shared = gate(*arguments, nodes=NODES)
+    monkeypatch.setattr(loss_comparison.KnownBases, "measurements", lambda *_: loss_comparison._Measurements())
+
+    assert gate(*arguments, nodes=NODES)[1] == shared
+    assert 1 < len(set(map(id, used))) < len(used)  # a fix that adds nodes has a base of its own
+
+
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("max_cycles", [0, 10**6])
+def test_size_is_called_the_largest_only_if_the_next_fails(gate, monkeypatch, seed, max_cycles):
+    base, head = growth_in_short_pool(seed)
+    monkeypatch.setattr(largest_size, "_CYCLES_TO_STEP_UP", max_cycles)
+
+    def passes(replicas):
+        resized = [*head[:-1], app("web", replicas, 200)]
+        return gate(base, resized, *WITH_FIXES, "--no-fixes", "--strict-caveats", nodes=NODES)[0].code == 0
+
+    replicas, is_called_largest = smaller_size(gate(base, head, *WITH_FIXES, nodes=NODES)[1])
+
+    assert passes(replicas)
+    assert not (is_called_largest and passes(replicas + 1))
+    assert is_called_largest or not max_cycles
 
 
 @pytest.mark.parametrize("seed", range(6))

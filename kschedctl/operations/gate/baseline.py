@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from itertools import filterfalse
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
@@ -46,6 +46,7 @@ from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.jobs_and_runs import excusing_cron_jobs, with_failures_between_runs
+from kschedctl.whatif.scenarios.loss_comparison import KnownBases
 from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.scenarios.registry import expectation_types
@@ -94,7 +95,8 @@ class Baseline(Struct, frozen=True, dict=True):
     """A scenario without the change. A base revision gets the scenario's changes too, since they are not its own.
 
     With a `base` or with `only_new`, the scenario fails only for what the change makes worse. With
-    `only_shown_fixes`, it gets no search for fixes if its next step is `--only-new`.
+    `only_shown_fixes`, it gets no search for fixes if its next step is `--only-new`. Its copies for those
+    fixes share the `known_bases`.
     """
 
     cluster: Cluster
@@ -106,6 +108,7 @@ class Baseline(Struct, frozen=True, dict=True):
     workers: Workers
     only_new: bool = False
     only_shown_fixes: bool = False
+    known_bases: KnownBases = field(default_factory=KnownBases)
 
     @property
     def judges_change(self) -> bool:
@@ -133,7 +136,7 @@ class Baseline(Struct, frozen=True, dict=True):
             comparison = Comparison(impact, replace(inputs, options=options), self._results)
             marked = (comparison.marked(each) if each.rule in _CAPACITY_RULES else each for each in check(inputs))
             return with_other_orders(list(map(own_violations_first, marked))), comparison
-        comparison = Comparison(impact, inputs, self._results, impact.retried | self._required_keys)
+        comparison = Comparison(impact, inputs, self._results, impact.retried | self._required_keys, self.known_bases)
         # Any omitted violation might be a new one.
         results = check(replace(inputs, spared_nodes=comparison.reach.spared_nodes), max_findings=None)
         own_results = [only_own_violations(comparison.marked(each)) for each in results]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.needs import is_amount
 from kschedctl.advice.question import FixOutcome
+from kschedctl.advice.trials import MAX_CYCLES
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, risk_of_reduction
 from kschedctl.causes.steps.step import ChangeStep
@@ -25,10 +26,11 @@ from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.operations.shared.fixes.questions import Ask, fixes_among
+from kschedctl.parallel.meter import CycleMeter, metered
 from kschedctl.sources.content import CHART_PREFIX, KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.node_planning.bisection import passing_between
+from kschedctl.whatif.node_planning.bisection import last_passing, passing_between
 from kschedctl.whatif.scenarios.impact import Impact, WorkloadChange
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -42,6 +44,10 @@ _STEPS: Final = {CPU: 10, MEMORY: 16 * _MEBIBYTE}
 """The precision of a request, in the scheduler's units."""
 _PODS_IN_ALL_RUNS: Final = 8_000
 """Divided by the cluster's pods, this limits how often the whole scenario is run."""
+_PRECISION_OF_ALL_ORDERS: Final = 3
+"""Ten times the orders of an estimate notice an increase that is about this many times smaller."""
+_CYCLES_TO_STEP_UP: Final = 2_000
+"""Once a size has passed, a larger one is verified only if the search has used fewer scheduling cycles."""
 
 
 class _RaisedField(Struct, frozen=True):
@@ -88,8 +94,10 @@ class _RaisedField(Struct, frozen=True):
         text = f"Set {self.title} of {self.owner.full_name} to {self.value(amount)}{self.place(release)}"
         if self.floor and self.floor.after > amount:
             text += f", and likewise its autoscaler's minReplicas{self.floor.place(release)}"
-        if is_largest:
-            text += ", as before, because no increase passes" if amount == self.before else ", the most that passes"
+        if amount == self.before:
+            text += ", as before, because no increase passes" if is_largest else ", as before"
+        elif is_largest:
+            text += ", the most that passes"
         if not self.resource:
             return ChangeStep(FixKind.UNDO, text, self.patches(amount), consequence="Check that this serves its load.")
         if not self.before:  # Only an earlier request shows that the pods can run with much less.
@@ -99,30 +107,34 @@ class _RaisedField(Struct, frozen=True):
         return ChangeStep(FixKind.REQUEST, text, self.patches(amount), evidence=(change,))
 
 
+class SizeTests(NamedTuple):
+    """The tests of a smaller release, the cheapest first.
+
+    Attributes:
+        rules_out: Whether it fails without any loss, or in one of those that have failed so far.
+        looks_worse: Whether a few orders of events suggest that it worsens a shortage which the cluster already has.
+        ask: Runs the whole scenario.
+    """
+
+    rules_out: Callable[[Sequence[Change]], bool]
+    looks_worse: Callable[[Sequence[Change]], bool]
+    ask: Ask
+
+
 def largest_size_fixes(
     impact: Impact,
     definitions: Definitions,
-    ask: Ask,
-    ask_briefly: Ask,
+    tests: SizeTests,
     blocked: Sequence[WorkloadKey],
     fixes: Sequence[Fix] = (),
 ) -> list[Fix]:
-    """Rank among `fixes` an edit of the first raised field that lets the scenario pass by itself, if there is one.
-
-    `ask_briefly` tries only the losses and drains that have failed so far, and rules out amounts at little cost.
-    """
-    max_runs = max(_PODS_IN_ALL_RUNS // max(len(impact.after.session.loaded_pods), 1), 2)
-    outcomes: dict[str, FixOutcome] = {}
-
-    def ask_once(changes: Sequence[Change]) -> FixOutcome:
-        if (key := repr(list(changes))) not in outcomes:
-            outcomes[key] = ask(changes)
-        return outcomes[key]
-
-    for field in islice(_raised_fields(impact, definitions), _MAX_FIELDS):
-        if step := _largest_step(field, definitions.release, ask_once, ask_briefly, lambda: len(outcomes) < max_runs):
-            rivals = [fix for fix in fixes if not _undoes_size(fix)]
-            return fixes_among([[(step,)]], definitions, ask_once, blocked, rivals=rivals) or list(fixes)
+    """Rank among `fixes` an edit of the first raised field that lets the scenario pass by itself, if there is one."""
+    with metered() as meter:
+        search = _SizeSearch(tests, meter, len(impact.after.session.loaded_pods))
+        for field in islice(_raised_fields(impact, definitions), _MAX_FIELDS):
+            if step := search.largest_step(field, definitions.release):
+                rivals = [fix for fix in fixes if not _undoes_size(fix)]
+                return fixes_among([[(step,)]], definitions, search.ask, blocked, rivals=rivals) or list(fixes)
     return list(fixes)
 
 
@@ -130,37 +142,65 @@ def _undoes_size(fix: Fix) -> bool:
     return fix.kinds == [FixKind.UNDO] and all(is_amount(field.path) for field in fix.steps[0].evidence)
 
 
-def _largest_step(
-    field: _RaisedField, release: ManifestSet, ask: Ask, ask_briefly: Ask, can_run: Callable[[], bool]
-) -> ChangeStep | None:
-    """Bisect the amounts of a field briefly, and verify the result. An amount that is not tried counts as failing."""
-    amounts = field.amounts
-    last = len(amounts) - 1
-    untried = []
+class _SizeSearch:
+    """Chooses a size with the cheap tests, and verifies it in full. Larger ones are verified while that is cheap."""
 
-    def fails_briefly(index: int) -> bool:
-        return not ask_briefly(field.patches(amounts[index])).passes
+    def __init__(self, tests: SizeTests, meter: CycleMeter, pod_count: int) -> None:
+        self._tests = tests
+        self._meter = meter
+        self._max_runs = max(_PODS_IN_ALL_RUNS // max(pod_count, 1), 2)
+        self._outcomes: dict[str, FixOutcome] = {}
 
-    def fails(index: int) -> bool:
-        if index < last and not can_run():
-            untried.append(index)
-            return True
-        return not ask(field.patches(amounts[index])).passes
+    def ask(self, changes: Sequence[Change]) -> FixOutcome:
+        if (key := repr(list(changes))) not in self._outcomes:
+            self._outcomes[key] = self._tests.ask(changes)
+        return self._outcomes[key]
 
-    if not amounts or fails_briefly(last):
-        return None
-    index = passing_between(fails_briefly, -1, last)
-    failing_index = -1
-    # Each failure in full teaches the brief test. If that cannot repeat it, the next amount is halfway to the last.
-    while fails(index):
-        if index == last:
+    def _can_run(self, max_cycles: int) -> bool:
+        return len(self._outcomes) < self._max_runs and self._meter.cycles < max_cycles
+
+    def largest_step(self, field: _RaisedField, release: ManifestSet) -> ChangeStep | None:
+        """Return the largest amount that was seen to pass. It is called the most only if the next was seen to fail."""
+        amounts = field.amounts
+        last = len(amounts) - 1
+        failed = {-1}  # the indexes of the amounts, of which the release's own would precede the first
+
+        def is_ruled_out(index: int) -> bool:
+            if index not in failed and self._tests.rules_out(field.patches(amounts[index])):
+                failed.add(index)
+            return index in failed
+
+        def promising_below(failing: int) -> int:
+            index = highest = passing_between(is_ruled_out, failing, last)
+            while index < last and self._tests.looks_worse(field.patches(amounts[index])):
+                index = last - (last - index) // 2
+            return index if index == highest else well_below(index)
+
+        def well_below(index: int) -> int:
+            return last - (last - index) // _PRECISION_OF_ALL_ORDERS
+
+        def fails(index: int) -> bool:
+            if not self.ask(field.patches(amounts[index])).passes:
+                failed.add(index)
+            return index in failed
+
+        def stays_unproven(index: int) -> bool:
+            return is_ruled_out(index) or not self._can_run(_CYCLES_TO_STEP_UP) or fails(index)
+
+        if not amounts or is_ruled_out(last):
             return None
-        is_repeated = fails_briefly(index)
-        failing_index = index
-        index = passing_between(fails_briefly, index, last) if is_repeated else (index + last + 1) // 2
-    if failing_index >= 0:
-        index = passing_between(lambda other: fails_briefly(other) or fails(other), failing_index, index)
-    return field.step(amounts[index], release, is_largest=not untried)
+        index = promising_below(-1)
+        while fails(index):
+            if index == last:
+                return None
+            if not self._can_run(MAX_CYCLES):
+                index = last
+            elif self._tests.rules_out(field.patches(amounts[index])):  # the failure has taught it another loss
+                index = promising_below(index)
+            else:
+                index = well_below(index)
+        index = last_passing(stays_unproven, index, max(each for each in failed if each < index) + 1)
+        return field.step(amounts[index], release, is_largest=index - 1 in failed)
 
 
 def _raised_fields(impact: Impact, definitions: Definitions) -> Iterator[_RaisedField]:

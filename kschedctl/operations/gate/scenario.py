@@ -429,24 +429,34 @@ def _with_largest_size(
 ) -> list[Fix]:
     """Add a smaller release that passes, unless the first fix already corrects a field to a better value."""
     from kschedctl.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
-    from kschedctl.operations.gate.largest_size import largest_size_fixes
+    from kschedctl.operations.gate.largest_size import SizeTests, largest_size_fixes
     from kschedctl.operations.shared.fixes.questions import definitions_of
 
     first_steps = (fix.steps[0] for fix in fixes[:1] if fix.is_complete)
     if any(step.kind in MISTAKE_KINDS or (step.kind is FixKind.REQUEST and step.evidence) for step in first_steps):
         return fixes
     cluster = baseline.cluster.with_options(replace(baseline.cluster.options, fixes=False))
+    blamed = evaluation.comparison
+    assert blamed is not None
 
     def edited(changes: Sequence[Change]) -> Baseline:
         release = with_patches(baseline.release, changes, cluster.pod_templates)
         return replace(baseline, cluster=cluster, release=release, observer=SILENT)
 
-    def ask_briefly(changes: Sequence[Change]) -> FixOutcome:
+    def check_briefly(changes: Sequence[Change]) -> tuple[list[ExpectationResult], Comparison | None]:
         trial = replace(edited(changes), expectations=without_trials(baseline.expectations))
-        outcomes, _ = trial.check(simulate_without_report(cluster, trial.question, trial.release))
+        return trial.check(simulate_without_report(cluster, trial.question, trial.release))
+
+    def rules_out(changes: Sequence[Change]) -> bool:
+        if not all(outcome.passed for outcome in check_briefly(changes)[0]):
+            return True
         # The step claims that no larger size passes, so only a conclusive loss may reject one.
-        failing = losses.failing(cluster.session, trial.inputs(trial.release).spec, only_conclusive=True)
-        return FixOutcome() if all(outcome.passed for outcome in outcomes) and not any(failing) else NO_BETTER
+        trial = edited(changes)
+        return bool(losses.failing(cluster.session, trial.inputs(trial.release).spec, only_conclusive=True))
+
+    def looks_worse(changes: Sequence[Change]) -> bool:
+        comparison = check_briefly(changes)[1] if baseline.judges_change else None
+        return comparison is not None and comparison.looks_worse(blamed)
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
         trial = edited(changes)
@@ -459,10 +469,9 @@ def _with_largest_size(
             FixOutcome() if verdict.passed and doubts.isdisjoint(("order-dependent", "base-outdated")) else NO_BETTER
         )
 
-    assert evaluation.comparison is not None
     keys = [key_of_named(entry.workload) for entry in blocked]
     definitions = definitions_of(cluster, baseline.release)
-    return largest_size_fixes(evaluation.comparison.impact, definitions, ask, ask_briefly, keys, fixes)
+    return largest_size_fixes(blamed.impact, definitions, SizeTests(rules_out, looks_worse, ask), keys, fixes)
 
 
 def _search_since(baseline: Baseline, evaluation: _Evaluation, blocked: Sequence[Blocked]) -> SinceResult:

@@ -15,7 +15,7 @@ from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult,
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.jobs_and_runs import with_counted_jobs
-from kschedctl.whatif.scenarios.loss_comparison import LossComparison, is_clearly_more
+from kschedctl.whatif.scenarios.loss_comparison import KnownBases, LossComparison, is_clearly_more
 from kschedctl.whatif.scenarios.loss_trials import LostUnits
 from kschedctl.whatif.scenarios.max_utilization import compare_utilization
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -34,6 +34,7 @@ class Comparison:
         inputs: Their cluster and options.
         results_before: Checks one rule without the change.
         required: The workloads whose unscheduled pods count even if they are no worse.
+        bases: The losses that earlier comparisons have tried without their change.
 
     Attributes:
         between_runs: The same comparison while no CronJob runs, if that was needed.
@@ -45,6 +46,7 @@ class Comparison:
         inputs: ScenarioInputs,
         results_before: Callable[[str], Sequence[ExpectationResult]],
         required: Container[WorkloadKey | None] = (),
+        bases: KnownBases | None = None,
     ) -> None:
         self.impact = impact
         self.reach = ChangeReach(impact)
@@ -52,11 +54,14 @@ class Comparison:
         self._inputs = inputs
         self._results_before = results_before
         self._required = required
+        self._bases = bases or KnownBases()
         self._losses: dict[object, LossComparison] = {}
 
     def with_result(self, after: SimulationResult) -> Comparison:
         """Return the comparison for the same change in another order of events."""
-        return Comparison(Impact(self.impact.before, after), self._inputs, self._results_before, self._required)
+        return Comparison(
+            Impact(self.impact.before, after), self._inputs, self._results_before, self._required, self._bases
+        )
 
     def marked(self, result: ExpectationResult) -> ExpectationResult:
         """Mark each violation as new, worse or existing, and as excusable if the change is not to blame."""
@@ -85,6 +90,14 @@ class Comparison:
         before = [bool(run.problem) for run in runs]
         return any(before) and not is_clearly_more(before, [order in doubt.failed_orders for order in doubt.orders])
 
+    def looks_worse(self, blamed: Comparison) -> bool:
+        """Estimate whether this change, too, worsens the losses in one of the pools in which another one does."""
+        for earlier in blamed._losses.values():
+            losses = LossComparison(self.reach, self._inputs, earlier.tolerance, self._bases)
+            if any(losses.looks_worse(pools) for pools, compared in earlier.compared.items() if compared.worsened):
+                return True
+        return False
+
     def worsened_losses(self) -> Iterator[LossChange]:
         """Yield what has got worse in the pools that were compared, in whatever order of events."""
         for losses in self._losses.values():
@@ -95,7 +108,7 @@ class Comparison:
     def _losses_of(self, result: ExpectationResult) -> LossComparison:
         assert result.tolerance is not None
         if result.field not in self._losses:
-            self._losses[result.field] = LossComparison(self.reach, self._inputs, result.tolerance)
+            self._losses[result.field] = LossComparison(self.reach, self._inputs, result.tolerance, self._bases)
         return self._losses[result.field]
 
     def _marked_loss(self, violation: Violation, result: ExpectationResult) -> Violation:

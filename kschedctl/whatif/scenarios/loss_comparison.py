@@ -4,7 +4,8 @@ On a full pool, one run says little: any new pod reshuffles which pods come last
 never had that harm before, or if it shows in clearly more orders than its opposite.
 
 The change is tried in every loss and order. Without it, a loss is at first tried only where the change fails, since
-further failures there could only excuse the change. They are added before it is blamed.
+further failures there could only excuse the change. They are added before it is blamed. The candidates
+for a fix mostly have the same side without the change, which is then measured only once.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from math import sqrt
 from operator import attrgetter
 from typing import Final, Literal
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, attempts, can_repeat, numbered_order
@@ -36,6 +37,9 @@ from kschedctl.workloads import WorkloadKey
 
 _MIN_ORDERS: Final = 5
 """If a loss is worse in each of this many orders, the others are not tried."""
+_ORDERS_FOR_ESTIMATE: Final = 2
+_GROWTH_BY_CHANCE: Final = 1.5
+"""In so few orders, the luck of placement alone can multiply a shortage by about this much."""
 
 
 def is_clearly_more(before: Sequence[int], after: Sequence[int]) -> bool:
@@ -61,6 +65,10 @@ class _Runs(Struct, frozen=True):
     def worst(self, harm: LossHarm) -> list[int]:
         """Return its amount after the worst loss of each order."""
         return [max((outcome.amounts[harm] for outcome in run), default=0) for run in self.failures]
+
+    def total(self, harm: LossHarm) -> int:
+        """Return the sum of its amounts, which varies less than the worst."""
+        return sum(outcome.amounts[harm] for run in self.failures for outcome in run)
 
     def losses_with(self, harm: LossHarm) -> list[int]:
         """Return how many losses of each order have it."""
@@ -143,18 +151,47 @@ class ComparedPools(Struct, frozen=True, dict=True):
         return fewest > max(before) or (fewest > 0 and 2 * before.count(0) > len(before))
 
 
+class _Measurements(Struct, frozen=True):
+    """The losses of one side that have been tried, by their pools and order, and where none is left to try."""
+
+    outcomes: dict[tuple[LostPools, int], dict[LostUnits, LossMeasurement]] = field(default_factory=dict)
+    complete: set[tuple[LostPools, int]] = field(default_factory=set)
+
+
+class KnownBases:
+    """Keeps the measurements without the change, for later comparisons within one question."""
+
+    def __init__(self) -> None:
+        self._known: list[tuple[object, _Measurements]] = []
+
+    def measurements(self, reach: ChangeReach, inputs: ScenarioInputs, tolerance: FailureTolerance) -> _Measurements:
+        """Return those of an earlier comparison if all that they depend on is equal, or else empty ones."""
+        simulation = (inputs.base_session, replace(inputs.options, fixes=False), reach.impact.before.spec)
+        premises = (simulation, tolerance, reach.spared_nodes, reach.groups.by_workload)
+        for known_premises, measurements in self._known:
+            if known_premises == premises:
+                return measurements
+        self._known.append((premises, measurements := _Measurements()))
+        return measurements
+
+
 class _Side:
     """The cluster without or with the change. It is built for each order, and the losses are tried in forks."""
 
     def __init__(
-        self, result: SimulationResult, inputs: ScenarioInputs, tolerance: FailureTolerance, reach: ChangeReach
+        self,
+        result: SimulationResult,
+        inputs: ScenarioInputs,
+        tolerance: FailureTolerance,
+        reach: ChangeReach,
+        known: _Measurements,
     ) -> None:
         self._result = result
         self._inputs = inputs
         self._tolerance = tolerance
         self._reach = reach
-        self._outcomes: dict[tuple[LostPools, int], dict[LostUnits, LossMeasurement]] = {}
-        self._complete: set[tuple[LostPools, int]] = set()
+        self._outcomes = known.outcomes
+        self._complete = known.complete
         self.first = LossTrials(result.simulator, tolerance, reach)
 
     def failures(
@@ -184,11 +221,16 @@ class _Side:
 class LossComparison:
     """Compares the losses of one `survives` expectation, only in the pools about which it is asked."""
 
-    def __init__(self, reach: ChangeReach, inputs: ScenarioInputs, tolerance: FailureTolerance) -> None:
-        self._before = _Side(reach.impact.before, inputs, tolerance, reach)
-        self._after = _Side(reach.impact.after, inputs, tolerance, reach)
+    def __init__(
+        self, reach: ChangeReach, inputs: ScenarioInputs, tolerance: FailureTolerance, bases: KnownBases
+    ) -> None:
+        self._before = _Side(
+            reach.impact.before, inputs, tolerance, reach, bases.measurements(reach, inputs, tolerance)
+        )
+        self._after = _Side(reach.impact.after, inputs, tolerance, reach, _Measurements())
         is_repeatable = can_repeat(inputs.base_session, inputs.options, inputs.spec)
         self._asked_orders = inputs.options.orders if is_repeatable else 1
+        self.tolerance = tolerance
         self.compared: dict[LostPools, ComparedPools] = {}
 
     def pools_of(self, loss: LostUnits) -> LostPools | None:
@@ -205,6 +247,16 @@ class LossComparison:
             compared = self._in_orders(pools, max(order_count, 2 * DEFAULT_ORDERS))
         self.compared[pools] = compared
         return compared
+
+    def looks_worse(self, pools: LostPools) -> bool:
+        """Return whether the first orders show a far larger shortage. That guides a search, and proves nothing."""
+        numbers = range(min(self._asked_orders or _ORDERS_FOR_ESTIMATE, _ORDERS_FOR_ESTIMATE))
+        after = _Runs.of([self._after.failures(pools, number) for number in numbers])
+        if not after.failed_count:
+            return False
+        before = _Runs.of([self._before.failures(pools, number) for number in numbers])
+        shortages = (harm for harm in after.causes if isinstance(harm, ResourceShortage))
+        return any(after.total(harm) > _GROWTH_BY_CHANCE * before.total(harm) for harm in shortages)
 
     def harms_of(self, loss: LostUnits, workload: WorkloadKey) -> set[LossHarm]:
         """Return what explains the pods that a workload lacks after a loss, in the first order with the change."""
