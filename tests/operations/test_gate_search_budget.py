@@ -1,5 +1,8 @@
 """The search for a gate's fixes pays for the cycles that it uses, and spends few on candidates that fail."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from kschedctl.operations.gate import scenario_fixes
@@ -7,8 +10,10 @@ from kschedctl.operations.gate.failed_trials import FailedLosses
 from kschedctl.parallel.forks import forked_map
 from kschedctl.parallel.meter import count_cycle, metered
 from tests.support import manifests as m
+from tests.support import pull_requests
 from tests.support.cases import Case, with_fix
 from tests.support.check_clusters import app
+from tests.support.own_formats import caveats
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 NODES = [m.node(name) for name in ("a1", "a2", "a3")]
@@ -54,3 +59,17 @@ def test_screen_whose_step_is_only_new_needs_no_search(options, searches, monkey
     done = run(*case.arguments, *options)
 
     assert (done.code, bool(calls)) == (1, searches)
+
+
+def test_fix_with_which_any_loss_depends_on_the_order_says_so(gate):
+    running = [pull_requests.app(f"app{index}", *size) for index, size in enumerate([(2, 1500), (3, 1100), (3, 1100)])]
+    release = [*running, pull_requests.app("web", 5, 900)]
+    nodes = [m.node(f"{zone}{number}", zone) for zone in "ab" for number in (1, 2)]
+    options = ("--survive", "nodes=1", "--fail-mode", "gone", "--orders", "8")
+
+    first = gate(running, release, *options, nodes=nodes, with_base=False)[1]["fixes"][0]
+    Path("fix.json").write_text(json.dumps([change["entry"] for change in first["changes"]]))
+    _, after = gate(running, release, *options, "--no-fixes", "--changes", "fix.json", nodes=nodes, with_base=False)
+
+    assert "order-dependent" in caveats(after["simulation"])
+    assert first["proof"] == "some-orders"

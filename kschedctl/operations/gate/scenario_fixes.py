@@ -110,7 +110,8 @@ def scenario_advice(
         if result is first:
             return failures_of_checks(blockers, result)
         caveats = (caveat for caveat in caveats_of(result, trial.release) if caveat.code not in known)
-        return failures_of_checks(caveats, result, is_blocked=stays_blocked)
+        has_race = any(not doubt.is_shared for outcome in results for doubt in outcome.loss_doubts)
+        return replace(failures_of_checks(caveats, result, is_blocked=stays_blocked), depends_on_order=has_race)
 
     trial_kinds = (
         expectations.survives_nodes,
