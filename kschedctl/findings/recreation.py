@@ -14,7 +14,7 @@ from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import ClusterInput
 from kschedctl.findings.wording import option_reference, titles_of
-from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -70,8 +70,10 @@ def with_recreation(
 
 
 def _has_nothing_to_lose(key: WorkloadKey, cluster: Store) -> bool:
-    """Return whether a workload has only unscheduled pods, and no volume would be deleted with it."""
+    """Return whether a workload has only unscheduled pods, and neither a volume nor finished work to lose."""
     workload = cluster.ownership.workload(key)
+    if isinstance(workload, Job) and workload.status.succeeded:
+        return False
     policy = workload.spec.persistent_volume_claim_retention_policy if isinstance(workload, StatefulSet) else None
     if policy and policy.when_deleted == "Delete" and any(claim.spec.volume_name for claim in _claims(key, cluster)):
         return False

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, labeled, with_fix
+from tests.support.cases import Case, job, labeled, with_fix
 from tests.support.check_clusters import app
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -83,7 +83,7 @@ def test_workloads_with_one_cause_get_one_kind_of_fix():
     assert fixes_of("gate", cluster, *release)[0]["kinds"] == ["undo", "undo"]
 
 
-@pytest.mark.parametrize("command", ["gate", "gate --only-new", "simulate"])
+@pytest.mark.parametrize("command", ["gate", "gate --only-new", "explain", "simulate"])
 def test_repair_of_an_immutable_field_is_not_taken_back(command):
     def database(storage_class):
         template = {"metadata": {"name": "data"}, "spec": m.CLAIM_SPEC | {"storageClassName": storage_class}}
@@ -93,9 +93,20 @@ def test_repair_of_an_immutable_field_is_not_taken_back(command):
     pod = s.unschedulable("db-0", live, spec=s.with_pvc("data-db-0"))
     cluster = [m.node("a1"), m.storage_class(), live, pod, s.pvc("data-db-0", storageClassName="missing")]
 
-    (fix,) = fixes_of(command, cluster, database("zonal"))
+    fix = fixes_of(command, cluster, database("zonal"))[0]
 
     assert [(change["object"]["name"], list(change["entry"])) for change in fix["changes"]] == [
         ("db", ["delete"]),
         ("data-db-0", ["delete"]),
     ]
+
+
+@pytest.mark.parametrize(("succeeded", "is_recreated"), [(0, True), (1, False)])
+def test_pending_job_is_recreated_only_if_it_has_done_no_work(succeeded, is_recreated):
+    live = s.observed(job(cpu=9000, completions=2), succeeded=succeeded)
+    cluster = [m.node("a1"), live, s.unschedulable("task-x", live, spec=m.pod_spec(9000))]
+
+    caveats = Case("simulate", cluster, [job(completions=2)]).report()["cluster"]["caveats"]
+
+    (refusal,) = (caveat for caveat in caveats if caveat["code"] == "apply-rejected")
+    assert refusal["nextStep"].startswith("Delete Job") == is_recreated

@@ -10,6 +10,7 @@ from msgspec import Struct
 from kschedctl.causes.base import key_of_named
 from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause_settings import setting_location
 from kschedctl.reports.diagnostic.findings import advised_step, finding_statement
@@ -38,7 +39,7 @@ class StatedCause(Struct, frozen=True):
         needs_lead: Whether the statement is only a reason, which the command's own failure precedes in a headline.
         step_comes_first: Whether its advice precedes the fixes, which only work around it.
         step_outlasts_fix: Whether its advice is worth giving beside a fix that makes the question pass.
-        has_proposals: Whether its advice can be tested. Beside a fix, it then needs no untested form.
+        proposals: Its advice as changes that can be tested. Beside a fix, it then needs no untested form.
         asides: The evidence that the default view leaves out.
         alternative: The part of its advice that is still worth giving beside a fix that does the first part.
     """
@@ -48,7 +49,7 @@ class StatedCause(Struct, frozen=True):
     needs_lead: bool = False
     step_comes_first: bool = False
     step_outlasts_fix: bool = False
-    has_proposals: bool = False
+    proposals: Sequence[Proposal] = ()
     asides: Sequence[str] = ()
     alternative: str = ""
 
@@ -95,7 +96,7 @@ def stated_causes(subject: ScreenSubject, answer: Answer) -> list[StatedCause]:
             needs_lead=True,
             step_comes_first=blocker.stage == "evict",
             step_outlasts_fix=blocker.stage == "apply",
-            has_proposals=bool(blocker.proposals),
+            proposals=blocker.proposals,
             asides=blocker.asides,
             alternative=blocker.alternative,
         )
@@ -181,7 +182,7 @@ def _of_workloads(group: Sequence[Blocked], subject: ScreenSubject, blockers: di
         needs_lead=cause.names_workload and first.root is None,
         step_comes_first=cause.next_step_first,
         step_outlasts_fix=first.stage == "apply",
-        has_proposals=bool(cause.proposals),
+        proposals=cause.proposals,
         asides=cause.asides,
         alternative=(blocker.alternative if blocker else "") or cause.alternative,
     )

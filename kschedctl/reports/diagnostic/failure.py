@@ -126,6 +126,8 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
     def concerns_cause(fix: FixReport) -> bool:
         if {entry.stage for entry in cause.entries} == {"start"} and fix.kinds in (["pdb"], ["new-node"]):
             return False  # it lets a pod be evicted or scheduled, but not start
+        if any(proposal.instruction == fix.text for proposal in cause.proposals if proposal.is_repair):
+            return True
         if fix.helps:
             return not workloads.isdisjoint(fix.helps)
         # If workloads with other causes remain too, nothing shows that the fix is for this one.
@@ -157,7 +159,7 @@ def _open_advice(cause: StatedCause, advice: NextStep, fixes: Sequence[FixReport
     has_price = first.losses or first.has_only(Trait.LOWERS_DEMANDS) or not first.repairs_cause
     if cause.alternative and (is_tested or outlasts_fix or has_price):
         return [NextStep.untested(cause.alternative)]
-    return [advice] if outlasts_fix and not (is_tested or cause.has_proposals) else []
+    return [advice] if outlasts_fix and not (is_tested or cause.proposals) else []
 
 
 def _tested_step(cause: StatedCause, fix: FixReport, answer: Answer, scope: str) -> NextStep:

@@ -29,7 +29,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.loss import loss_sentences
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.reports.fixes import ONE_POD_NOTE, FixReport
+from kschedctl.reports.fixes import ONE_POD_NOTE, FixReport, is_complete
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.model import (
     ChangeReport,
@@ -60,12 +60,17 @@ def with_fixes(report: _Part, fixes: Sequence[Fix], key: str = "fixes", suggesti
 
 
 def with_further_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:
-    """Return a report, or a part of one, with fixes for the question after those that it has."""
+    """Return a report, or a part of one, with fixes for the question after those that it has.
+
+    They go first if they make the question pass, no earlier fix does, and they are no workaround.
+    """
     fields: Any = report  # Each kind of report declares its own `fixes`.
     reports = list(map(fix_report, fixes))
+    leads = is_complete(reports) and not reports[0].is_workaround and not is_complete(fields.fixes)
     if hasattr(report, "remedies"):
-        report = replace(report, remedies=[*fields.remedies, *remedy_reports(reports)])
-    return replace(report, fixes=[*fields.fixes, *reports])
+        remedies = remedy_reports(reports)
+        report = replace(report, remedies=[*remedies, *fields.remedies] if leads else [*fields.remedies, *remedies])
+    return replace(report, fixes=[*reports, *fields.fixes] if leads else [*fields.fixes, *reports])
 
 
 def with_pod_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:

@@ -163,7 +163,9 @@ def _is_among(proposal: Proposal, fixes: Sequence[FixReport]) -> bool:
 
 
 def _replaces_advice(fix: FixReport, problem: _Problem) -> bool:
-    if fix.is_complete or not problem.workloads.isdisjoint(fix.helps):
+    # A fix that only gets the pods scheduled leaves their manifest refused.
+    is_refused = isinstance(problem.source, Caveat) and problem.source.stage == "apply" and not fix.follows_proposal
+    if fix.is_complete or not (is_refused or problem.workloads.isdisjoint(fix.helps)):
         return True
     return fix.follows_proposal and not problem.workloads
 
