@@ -39,7 +39,7 @@ _MIN_ORDERS: Final = 5
 """If a loss is worse in each of this many orders, the others are not tried."""
 _ORDERS_FOR_ESTIMATE: Final = 2
 _GROWTH_BY_CHANCE: Final = 1.5
-"""In so few orders, the luck of placement alone can multiply a shortage by about this much."""
+"""In so few orders, the luck of placement alone can multiply a harm by about this much."""
 
 
 def is_clearly_more(before: Sequence[int], after: Sequence[int]) -> bool:
@@ -249,14 +249,13 @@ class LossComparison:
         return compared
 
     def looks_worse(self, pools: LostPools) -> bool:
-        """Return whether the first orders show a far larger shortage. That guides a search, and proves nothing."""
+        """Return whether the first orders show far more of some harm. That guides a search, and proves nothing."""
         numbers = range(min(self._asked_orders or _ORDERS_FOR_ESTIMATE, _ORDERS_FOR_ESTIMATE))
         after = _Runs.of([self._after.failures(pools, number) for number in numbers])
         if not after.failed_count:
             return False
         before = _Runs.of([self._before.failures(pools, number) for number in numbers])
-        shortages = (harm for harm in after.causes if isinstance(harm, ResourceShortage))
-        return any(after.total(harm) > _GROWTH_BY_CHANCE * before.total(harm) for harm in shortages)
+        return any(after.total(harm) > _GROWTH_BY_CHANCE * before.total(harm) for harm in after.causes)
 
     def harms_of(self, loss: LostUnits, workload: WorkloadKey) -> set[LossHarm]:
         """Return what explains the pods that a workload lacks after a loss, in the first order with the change."""
