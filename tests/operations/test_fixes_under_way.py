@@ -9,12 +9,26 @@ import yaml
 from kschedctl.operations.shared.fixes import other_states
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.moving_clusters import NODES, deployment, hosts, named_by, pods_deleted, rolling, web
+from tests.support import recorded_states as s
+from tests.support.cases import patched
+from tests.support.moving_clusters import (
+    NODES,
+    deleted,
+    deployment,
+    hosts,
+    named_by,
+    pods_deleted,
+    rolling,
+    spec,
+    tainted_node,
+    web,
+)
 from tests.support.own_formats import scenario
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 WEB = deployment("web", hosts(3))
+UNREACHABLE = "node.kubernetes.io/unreachable"
 ENGINE = deployment("engine", hosts(3))
 
 
@@ -44,16 +58,12 @@ QUESTIONS = {
     "scale": ("simulate --scale shop/deploy/web=8", []),
     "drain": ("drain a1 b1", []),
     "capacity": ("capacity shop/deploy/web --target 5", []),
-    "check": ("check --fail-on degraded", [], deployment("cache", hosts(2))),
 }
 
 
-@pytest.mark.parametrize("question", QUESTIONS.values(), ids=QUESTIONS)
-def test_label_agrees_with_the_answer_after_the_fix(question):
-    command, release, *others = question
-    neighbors = [*ENGINE, *terminating(360), *(obj for objects in others for obj in objects)]
-    if others:
-        neighbors = [obj for obj in neighbors if obj["metadata"]["name"] not in ("worker-old-0", "worker-old-1")]
+@pytest.mark.parametrize(("command", "release"), QUESTIONS.values(), ids=QUESTIONS)
+def test_label_agrees_with_the_answer_after_the_fix(command, release):
+    neighbors = [*ENGINE, *terminating(360)]
 
     report = answer(command, neighbors, release)
 
@@ -70,6 +80,38 @@ def test_larger_fix_precedes_the_one_that_leaves_a_doubt():
     larger, smaller = answer("gate", [*ENGINE, *terminating(360)], [web(8)])["fixes"][:2]
 
     assert [(added_nodes(fix), fix["proof"]) for fix in (larger, smaller)] == [(2, "passes"), (1, "assumed")]
+
+
+def test_fix_leaves_room_for_the_pods_of_a_node_that_is_down():
+    neighbors = [tainted_node("d1", UNREACHABLE, effect="NoExecute"), *deployment("engine", ["d1"] * 3)]
+
+    fixes = answer("gate", neighbors, [web(11)])["fixes"]
+
+    verdicts = [answer_with(fix, "gate", neighbors, [web(11)])["verdict"] for fix in fixes]
+    assert [fix["proof"] == "passes" for fix in fixes] == [verdict == "yes" for verdict in verdicts]
+    assert (added_nodes(fixes[0]), verdicts[0]) == (2, "yes")
+
+
+def test_check_tries_its_fix_in_the_other_states():
+    command = "check --fail-on degraded"
+    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "controller": True}
+    may_return = patched(deleted(s.pod("db-1", on="c1", spec=spec()), -360), metadata={"ownerReferences": [owner]})
+    neighbors = [*deployment("engine", hosts(5)), may_return]
+
+    report = answer(command, neighbors)
+
+    (fix,) = report["fixes"]
+    assert named_by("under-way", answer_with(fix, command, neighbors)) == ["db-1"]
+    assert (fix["proof"], "db-1" in fix["doubt"]) == ("assumed", True)
+    assert report["groups"][0]["fixes"] == [fix]
+
+
+def test_unrelated_doubt_does_not_hide_the_larger_fix():
+    cluster_without_pdbs = [*NODES, *WEB, *ENGINE, *terminating(360)]
+
+    first = cli.ask_json("drain a1 b1", cluster_without_pdbs, exit_codes=cli.ANY_VERDICT).report["fixes"][0]
+
+    assert (added_nodes(first), first["proof"]) == (2, "passes")
 
 
 def test_pods_that_end_soon_leave_no_doubt(monkeypatch):

@@ -239,7 +239,7 @@ class _Answers(Generic[R]):
         futures = self._futures
         futures.distrust(self._accounts.motions())  # the search has added the pods that its fixes take on trust
         expected = futures.expected
-        trial = StateTrial[R](lambda: self._outcome(expected).severity == _PASSES)
+        trial = StateTrial[R](lambda: self._outcome(expected).severity)
 
         def is_worse(outcome: Standing) -> bool:
             return outcome.is_worse_than(Standing(_PASSES)) and outcome.is_worse_than(self._outcome(expected))

@@ -29,12 +29,12 @@ class StateTrial(NamedTuple, Generic[R]):
     """What the other states of a cluster show about a fix.
 
     Attributes:
-        passes_as_expected: Asks the question with the fix in the expected state.
+        expected_severity: Asks the question with the fix in the expected state, and says how close to a no it is.
         doubt: Why the answer with the fix is uncertain, as a clause. Empty if the states agree.
         search_harder_state: Answers the question without the fix, in the state that defeats it.
     """
 
-    passes_as_expected: Callable[[], bool]
+    expected_severity: Callable[[], int]
     doubt: str = ""
     search_harder_state: Callable[[], R] | None = None
 
@@ -85,15 +85,16 @@ def doubts_about(answer: R, fixes_of: Callable[[R], Sequence[FixReport]], try_fi
     complete = {_key(fix): fix for fix in fixes if fix.is_complete and fix.changes}
     trials = {key: try_fix(_printed_changes(fix)) for key, fix in complete.items()}
     doubts = FixDoubts[R]({key: trial.doubt for key, trial in trials.items() if trial.doubt})
-    if not (fixes and doubts.about(fixes[0]) and (search := trials[_key(fixes[0])].search_harder_state)):
+    first = trials.get(_key(fixes[0])) if fixes else None
+    if first is None or first.search_harder_state is None:
         return doubts
-    harder = search()
+    harder = first.search_harder_state()
     for larger in fixes_of(harder)[:1]:
         # Only more of the same may take the lead. Which kind of fix is best has been decided.
         is_like_first = set(larger.kinds) == set(fixes[0].kinds) and larger.proof == fixes[0].proof
         if is_like_first and _key(larger) not in trials:
             trial = try_fix(_printed_changes(larger))
-            if not trial.doubt and trial.passes_as_expected():
+            if not trial.doubt and trial.expected_severity() <= first.expected_severity():
                 return replace(doubts, harder=harder, replacement=(fixes[0], larger))
     return doubts
 
