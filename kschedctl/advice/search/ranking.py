@@ -24,7 +24,7 @@ from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manife
 _DIRECT_KINDS: Final = (*MISTAKE_KINDS, FixKind.EDIT, FixKind.QUOTA, FixKind.POOL_LIMIT)
 """The kinds that are proposed only for the very field or limit that refuses the pods."""
 _BLUNT_KINDS: Final = (FixKind.SPREAD_DROP, FixKind.POD_LIMIT)
-"""The kinds that nobody would choose if a better fix works."""
+"""The kinds that are worth offering only if no better fix works."""
 
 
 def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float] = COSTS) -> list[Fix]:
