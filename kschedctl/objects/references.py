@@ -46,18 +46,23 @@ def stored_form(reference: str) -> str:
 
 
 def required_references(template: Any) -> dict[str, str]:
-    """Return what a pod or template, given as generic data, cannot run without, and the pod's field for each.
+    """Return what a pod or template, given as generic data, cannot run without, and its first field for each."""
+    return {reference: paths[0] for reference, paths in reference_fields(template).items()}
+
+
+def reference_fields(template: Any) -> dict[str, list[str]]:
+    """Return the `required_references` with all the pod's fields that name each.
 
     A missing imagePullSecret is only logged, and the kubelet skips a volume that no container mounts.
     """
     spec = _at(template, "spec")
-    references = dict[str, str]()
+    references = dict[str, list[str]]()
     mounted = list[object]()
 
     def add(kind: str, path: str, parent: Any, *fields: str) -> None:
         name = _at(parent, *fields)
         if name and isinstance(name, str) and not _at(parent, *fields[:-1], "optional"):
-            references.setdefault(f"{kind}/{name}", "/".join((path, *fields)))
+            references.setdefault(f"{kind}/{name}", []).append("/".join((path, *fields)))
 
     add("ServiceAccount", "/spec", spec, "serviceAccountName" if _at(spec, "serviceAccountName") else "serviceAccount")
     for path, container in (*_entries("/spec", spec, "initContainers"), *_entries("/spec", spec, "containers")):

@@ -43,6 +43,15 @@ def test_reference_is_pointed_at_the_near_name_in_the_release(kind, name):
     assert (change["object"]["name"], [operation["value"] for operation in change["patch"]]) == ("web", [name])
 
 
+def test_name_is_corrected_in_every_field():
+    env = [{"name": key, "valueFrom": {"configMapKeyRef": {"name": "setings", "key": key}}} for key in "AB"]
+    release = [defined("ConfigMap", "settings") | {"data": {"A": "", "B": ""}}, web(**container(env=env))]
+
+    (change,) = first_fix("gate", [*NODES, *AUTOMATIC], release)["changes"]
+
+    assert [operation["value"] for operation in change["patch"]] == ["settings", "settings"]
+
+
 def test_account_of_another_workload_is_not_borrowed():
     admin = m.deployment("admin", 1, m.pod_spec(100, serviceAccountName="web-admin"))
     release = [defined("ServiceAccount", "web-admin"), admin, web(serviceAccountName="web")]

@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
+from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.causes.steps.suspect import Suspect, SuspectField, Tokens, field_label, value_text
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
@@ -26,9 +27,9 @@ from kschedctl.objects.kueue import ClusterQueue
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import Quantity, parse_quantity
-from kschedctl.objects.references import ObjectNames, required_references
+from kschedctl.objects.references import IN_EVERY_NAMESPACE, ObjectNames, reference_fields
 from kschedctl.objects.similar_names import closest_name, is_other_form, is_similar
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
@@ -38,7 +39,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
 _KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
-_LISTED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
+_LISTED_KINDS: Final = ("ServiceAccount", "ConfigMap")
 _LABEL_MAPS: Final = ("nodeSelector", "matchLabels", "nodeLabels")
 _POD_AND_NAMESPACE_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
 _GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -155,8 +156,8 @@ class Vocabulary:
 
     def _listed_names(self, kind_name: str, namespace: str) -> set[str]:
         """Return the names of a kind that the input keeps only as `Kind/name` entries of ObjectNames."""
-        references: list[str] = []
-        for obj in (*self._session.cluster.objects.all(ObjectNames).values(), *self._added):
+        references = list(self._session.admission_inputs.cluster.cached(ClusterNames).listed(namespace))
+        for obj in self._added:
             if isinstance(obj, ObjectNames) and obj.metadata.namespace in ("", namespace):
                 references += obj.names
         prefix = f"{kind_name}/"
@@ -201,20 +202,28 @@ def _by_key(items: Iterable[tuple[str, str]]) -> _ValuesByKey:
 
 def near_misses(owner: WorkloadKey, spec: Struct, prefix: Tokens, vocabulary: Vocabulary) -> list[Suspect]:
     """Return a correction for each value that is nearly right. `prefix` is the path of `spec` in its owner."""
+    return list(_TypoFinder(owner, vocabulary).check_struct(spec, prefix))
+
+
+def near_config_maps(owner: WorkloadKey, spec: PodSpec, prefix: Tokens, vocabulary: Vocabulary) -> Iterator[Suspect]:
+    """Yield the corrections for the ConfigMaps of a manifest, whose fields are not part of the struct.
+
+    A name counts as wrong only if the input lists the namespace's ConfigMaps. It never lists Secrets.
+    """
+    _, _, automatic_name = IN_EVERY_NAMESPACE["ConfigMap"].partition("/")
+    if automatic_name not in (vocabulary.names("configMapName", owner.namespace) or ()):
+        return
     finder = _TypoFinder(owner, vocabulary)
-    suspects = list(finder.check_struct(spec, prefix))
-    # The fields that name ConfigMaps and Secrets are not part of the struct.
-    for reference, path in _written_references(spec).items():
+    for reference, paths in _written_references(spec).items():
         kind, _, name = reference.partition("/")
-        if kind != "ServiceAccount":
-            tokens = (*prefix, *pointer_tokens(path)[1:])
-            suspects += finder.check_reference(name, f"{kind}Name", f"the {kind}'s name", tokens)
-    return suspects
+        if kind == "ConfigMap":
+            fields = [(*prefix, *pointer_tokens(path)[1:]) for path in paths]
+            yield from finder.check_reference(name, "configMapName", "the ConfigMap's name", fields)
 
 
-def _written_references(spec: Struct) -> dict[str, str]:
-    """Return what the pod spec of a manifest refers to, as `Kind/name`, with the field of each."""
-    return required_references(spec.written) if isinstance(spec, ManifestPodSpec) else {}
+def _written_references(spec: PodSpec) -> dict[str, list[str]]:
+    """Return what the pod spec of a manifest refers to, as `Kind/name`, with the fields that name each."""
+    return reference_fields(spec.written) if isinstance(spec, ManifestPodSpec) else {}
 
 
 class _TypoFinder(Struct, frozen=True):
@@ -255,14 +264,19 @@ class _TypoFinder(Struct, frozen=True):
         elif field in ("value", "values") and getattr(parent, "key", None):
             yield from self._check_rule_value(value, parent, path)
         else:
-            yield from self.check_reference(value, field, field, path)
+            yield from self.check_reference(value, field, field, [path])
 
-    def check_reference(self, name: str, field: str, subject: str, path: Tokens) -> Iterator[Suspect]:
-        """Check the `name` in a `field` such as `claimName`, which the instruction calls `subject`."""
+    def check_reference(self, name: str, field: str, subject: str, paths: Sequence[Tokens]) -> Iterator[Suspect]:
+        """Check the `name` at some `paths`, as that of a `field` such as `claimName`. The text calls it `subject`."""
         if corrected := self.vocabulary.meant_name(field, name, self.owner):
-            suspect = self._correction(f"Change {subject} from {name} to {corrected}", path, name, corrected)
-            note = "" if closest_value(name, [corrected]) else "the release defines that one, but no pod uses it"
-            yield msgspec.structs.replace(suspect, note=note)
+            text = f"Change {subject} from {name} to {corrected}"
+            edits = [self._correction(text, path, name, corrected) for path in paths]
+            yield Suspect(
+                text,
+                evidence=tuple(evidence for edit in edits for evidence in edit.evidence),
+                operations=tuple(operation for edit in edits for operation in edit.operations),
+                note="" if closest_value(name, [corrected]) else "the release defines that one, but no pod uses it",
+            )
 
     def _check_rule_value(self, value: str, rule: Struct, path: Tokens) -> Iterator[Suspect]:
         """Check one value of a toleration or a match expression against the values that exist for the rule's key."""

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.comparisons.running_pods import compare_running_pods
 from kschedctl.causes.comparisons.witnesses import Witnesses
-from kschedctl.causes.steps.near_misses import Vocabulary, near_misses
+from kschedctl.causes.steps.near_misses import Vocabulary, near_config_maps, near_misses
 from kschedctl.causes.steps.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
 from kschedctl.causes.suspects.custom_resources import as_running, pod_fields
 from kschedctl.causes.suspects.differences import undone_differences
@@ -296,6 +296,7 @@ class WhatChanged:
             *(suspect for suspect in shown_by_running_pods if not suspect.looks_meant),
             *renamed_role(key, self.document(key), self._vocabulary),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
+            *near_config_maps(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
             *map(_with_owner_in_text, typos_in_dependencies),
             *self._mismatch_edits.adaptations(mismatches, key),
             *differences,
