@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import pickle
 import signal
@@ -96,6 +97,7 @@ def _start_child(function: Callable[[T], R], items: Sequence[T], stack: ExitStac
 
 def _run_child(function: Callable[[T], R], items: Sequence[T], write_end: int) -> NoReturn:
     """If the parent is killed, the next write fails, which ends the child."""
+    gc.freeze()  # a collection would write to the parent's objects, and so copy their memory
     try:
         with os.fdopen(write_end, "wb") as pipe:
             for item in items:

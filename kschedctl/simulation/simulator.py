@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import cached_property
@@ -24,6 +23,7 @@ from kschedctl.simulation.controllers.registry import all_controllers, has_hook
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.exported_objects import as_exported
+from kschedctl.simulation.garbage import GARBAGE
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.pod_account import account_for_pods
 from kschedctl.simulation.pod_hooks import PodHooks
@@ -39,26 +39,6 @@ from kschedctl.workloads import WorkloadKey
 
 _MAX_ROUNDS: Final = 10_000
 """Rounds after which controllers are considered to be in a loop, in addition to two for each pod."""
-_FORKS_PER_COLLECTION: Final = 128
-_NODES_OF_FULL_FORK: Final = 60
-"""A fork of a smaller cluster leaves less garbage, and counts for less."""
-_MIN_FORK_SHARE: Final = 0.25
-
-
-class _ForkGarbage:
-    """Collects now and then, since forks hold arrays in reference cycles, and the CLI defers automatic collection."""
-
-    def __init__(self) -> None:
-        self._forks = 0.0
-
-    def add(self, node_count: int) -> None:
-        self._forks += min(max(node_count / _NODES_OF_FULL_FORK, _MIN_FORK_SHARE), 1)
-        if self._forks >= _FORKS_PER_COLLECTION:
-            self._forks = 0
-            gc.collect(0)
-
-
-_FORK_GARBAGE: Final = _ForkGarbage()
 
 
 class Simulator:
@@ -105,6 +85,7 @@ class Simulator:
             options: The scheduler options.
             pending: Whether to schedule the pods that are already pending.
         """
+        GARBAGE.add_cluster(len(loaded_session.loaded_pods))
         api_state.configure(loaded_session)
         controllers = [controller_type() for controller_type in all_controllers()]
         for controller in controllers:
@@ -149,6 +130,7 @@ class Simulator:
     @cached_property
     def loop(self) -> SchedulerLoop:
         """The scheduler loop."""
+        GARBAGE.add_run(len(self.api_state.tracked_pods))
         self.api_state.tracked_pods = dict.fromkeys(sorted(self.api_state.tracked_pods, key=_arrival_order))
         self.api_state.watch.created.sort(key=_arrival_order)
         self.informer.pod_creation.schedulable.sort(key=_arrival_order)
@@ -275,6 +257,7 @@ class Simulator:
         """
         self.sync()
         cluster = self.session.cluster
+        GARBAGE.add_fork(cluster.nodes.count)
         api_state = self.api_state.forked()
         undo_mark = cluster.mark()
         fork = Simulator(api_state, self.session)
@@ -291,7 +274,6 @@ class Simulator:
                 self.__dict__ = {**vars(fork), "_kept": self._kept}
             else:
                 cluster.undo_to(undo_mark)
-            _FORK_GARBAGE.add(cluster.nodes.count)
 
     def keep(self) -> None:
         """Make the enclosing simulator continue from this fork, with the fork's history."""
