@@ -6,7 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from kschedctl.advice.trials import Trials
+from kschedctl.causes.steps.kinds import FixKind
+from tests.support import manifests as m
 from tests.support.builders import node, pod
+from tests.support.cases import Case
+from tests.support.check_clusters import app
 
 TAINTS = ("node.kubernetes.io/unschedulable:NoSchedule", "a=b:NoSchedule", "c:NoExecute")
 
@@ -50,3 +55,21 @@ def test_uncordon_is_not_suggested_for_node_with_noschedule_taint(run, tmp_path,
     result = run("explain", "pod.json", "-c", "cluster.json", "--taint", f"n1 {taint}")
     assert (result.code, result.err) == (1, "")
     assert ("uncordon n1." in result.out) is opened
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize(("zone", "is_tried"), [("a", False), ("b", True)])
+def test_uncordon_is_tried_only_for_node_that_outlasts_the_loss(monkeypatch, zone, is_tried):
+    kinds = set()
+    simulate = Trials.result
+
+    def recorded(self, question, steps):
+        kinds.update(step.kind for step in steps)
+        return simulate(self, question, steps)
+
+    monkeypatch.setattr(Trials, "result", recorded)
+    zones = {"a0": "a", "a1": "a", "a2": "a", "b0": "b", "b1": "b"}
+    nodes = [*(m.node(*pair) for pair in zones.items()), node("spare", zone, cordoned=True)]
+    Case("check", [*nodes, *app("web", "a0", "a1", "a2", cpu=3000)]).run()
+    assert kinds
+    assert (FixKind.UNCORDON in kinds) is is_tried

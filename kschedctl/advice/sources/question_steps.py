@@ -171,9 +171,9 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     spare_nodes = _spare_cordoned_nodes(failures, former_nodes)
     if not spare_nodes or (failures.workloads and failures.are_misconfigured):
         return
-    # The user's changes come before those of a fix, and may have removed a node.
+    # The user's changes come before those of a fix, and may have removed a node. So may the loss itself.
     simulation, failed_result = failures.failing[0]
-    spare_nodes = [name for name in spare_nodes if name in failed_result.session.cluster.nodes.row_of]
+    spare_nodes = [name for name in spare_nodes if failed_result.session.cluster.row_of(name) is not None]
     if not spare_nodes:
         return
     uncordon_all = ChangeStep(FixKind.UNCORDON, changes=tuple(Cordon(name, cordoned=False) for name in spare_nodes))
