@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from operator import is_
 from typing import Any
+from weakref import ref
 
 import numpy as np
 from msgspec import Struct, field
@@ -26,6 +27,7 @@ from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.present_nodes import PresentNodes
 from kschedctl.scheduler.cache.state import ClusterState
@@ -98,7 +100,7 @@ class TemplateEvaluation(Struct):
         phase: The initial PreFilter result, without the `Reads.PODS` states, which each decision rebuilds.
         nodes: The node table that this entry is valid for.
         present: The present nodes that this entry is valid for.
-        objects: The object store that this entry is valid for.
+        objects: The object store that this entry is valid for. An outdated entry must not keep it in memory.
         search_order: int64 (n,), the rows to search, in snapshot order.
         row_results: Results of plugins that read a node's own pods.
         taint_results: Results of the taint plugins.
@@ -112,7 +114,7 @@ class TemplateEvaluation(Struct):
     phase: PreFilterPhase
     nodes: NodeTable
     present: PresentNodes
-    objects: object
+    objects: ref[ObjectStore]
     search_order: Ints
     row_results: RowResults
     taint_results: StaticNodeResults
@@ -175,7 +177,7 @@ class TemplateEvaluation(Struct):
 
     def catch_up(self, cluster: ClusterState) -> bool:
         """Catch up with changed nodes. Return False if the entry must be rebuilt."""
-        if self.row_results.cursor.log is not cluster.changes or self.objects is not cluster.objects:
+        if self.row_results.cursor.log is not cluster.changes or self.objects() is not cluster.objects:
             return False
         framework = self.framework
         scores = self.scores
@@ -437,7 +439,7 @@ class EvaluationCache:
             phase=replace(phase, states=plugin_states),
             nodes=cluster.nodes,
             present=cluster.present,
-            objects=cluster.objects,
+            objects=ref(cluster.objects),
             search_order=rows_allowed_by_pre_filter(phase, cluster),
             row_results=self._shared_results.row_results(cluster, row_filters, scores.by_row),
             taint_results=taint_results,

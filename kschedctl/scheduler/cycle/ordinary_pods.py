@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import partial
 from math import log
 from typing import Final
+from weakref import ref
 
 import numpy as np
 from msgspec import Struct
@@ -256,7 +257,7 @@ class OrdinaryPods:
             return nodes
         entry = nodes.entry if nodes else None
         if entry is not None:
-            entry.objects = cluster.objects  # only its node-only results are used, and those read no other object
+            entry.objects = ref(cluster.objects)  # only its node-only results are used, which read no other object
         if entry is None or not entry.catch_up(cluster):
             spec: PodSpec = replace(pod.pod.spec, containers=(), init_containers=(), volumes=())
             entry = self._cache.build_entry(self._framework, replace(pod, pod=replace(pod.pod, spec=spec)), cluster)

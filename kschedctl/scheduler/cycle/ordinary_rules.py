@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterator
 from typing import Final, Literal
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, ref
 
 from msgspec import Struct, field
 
@@ -89,7 +89,8 @@ class PodRules(Struct):
         own_terms: Its pod affinity terms, each with the pods that it selects and its weight. A required one has None.
         other_terms: The indexes in `ExistingTerms` of the terms that select it.
         term_count: How many of those terms have been tried.
-        objects: The object store in which Services, controllers and namespaces were last looked up.
+        objects: The object store in which Services, controllers and namespaces were last looked up. The reference
+            is weak, since each trial of a rollout has a store of its own.
         namespace: Its namespace there.
         is_large: Whether it is compared with so many pods that the plugins' running counts are faster.
     """
@@ -101,7 +102,7 @@ class PodRules(Struct):
     soft: list[SpreadRule] = field(default_factory=list)
     other_terms: list[int] = field(default_factory=list)
     term_count: int = 0
-    objects: ObjectStore | None = None
+    objects: ref[ObjectStore] | None = None
     namespace: Namespace | None = None
     is_large: bool = False
 
@@ -147,9 +148,10 @@ class RuleBook:
         rules = self._rules_by_class.get(pod.pod_class.index)
         if rules is None:
             rules = self._rules_by_class[pod.pod_class.index] = self._new_rules(pod, cluster) or False
-        if not rules or rules.is_large or not (rules.objects is cluster.objects or self._update(rules, pod, cluster)):
+        if not rules or rules.is_large:
             return None
-        return rules
+        is_current = rules.objects is not None and rules.objects() is cluster.objects
+        return rules if is_current or self._update(rules, pod, cluster) else None
 
     def terms(
         self, rules: PodRules, pod: PodRecord, cluster: ClusterState
@@ -221,9 +223,7 @@ class RuleBook:
 
     def _update(self, rules: PodRules, pod: PodRecord, cluster: ClusterState) -> bool:
         """Look up what depends on other objects. Return False if a constraint needs the plugin."""
-        if rules.objects is None or not (
-            pod.pod.spec.topology_spread_constraints or gives_same_selectors(rules.objects, cluster.objects)
-        ):
+        if not _has_current_spread_rules(rules, pod, cluster):
             try:
                 rules.hard = self._spread_rules(pod, cluster, DO_NOT_SCHEDULE)
                 rules.soft = self._spread_rules(pod, cluster, SCHEDULE_ANYWAY)
@@ -237,7 +237,7 @@ class RuleBook:
             rules.namespace = namespace
             rules.other_terms = []
             rules.term_count = 0
-        rules.objects = cluster.objects
+        rules.objects = ref(cluster.objects)
         return True
 
     def _spread_rules(self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str) -> list[SpreadRule]:
@@ -256,6 +256,15 @@ class RuleBook:
 
 
 _BOOKS: Final[WeakKeyDictionary[PodClasses, dict[str, RuleBook]]] = WeakKeyDictionary()
+
+
+def _has_current_spread_rules(rules: PodRules, pod: PodRecord, cluster: ClusterState) -> bool:
+    """Only the default constraints depend on other objects."""
+    if rules.objects is None:
+        return False
+    if pod.pod.spec.topology_spread_constraints:
+        return True
+    return (earlier := rules.objects()) is not None and gives_same_selectors(earlier, cluster.objects)
 
 
 def _needs_other_plugins(pod: PodRecord) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, MutableSequence, Sequence
 from typing import Any, Final
+from weakref import ref
 
 import numpy as np
 from msgspec import Struct
@@ -19,6 +20,7 @@ from kschedctl.scheduler.cache.bounded_cache import MIB, BoundedCache
 from kschedctl.scheduler.cache.change_log import ChangeLog, LogCursor, PodMove
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.node_table import NodeTable
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cache.usage_classes import UsageClasses
 from kschedctl.scheduler.framework.int64_arithmetic import min_and_max
@@ -44,7 +46,7 @@ class RowResults(Struct, eq=False):
         filters: Filter plugins and their states.
         scorers: Score plugins with their weights and states.
         nodes: The node table that the results are valid for.
-        objects: The object store that the results are valid for.
+        objects: The object store that the results are valid for, which outdated ones must not keep in memory.
         cursor: The cursor into the log of pod moves.
         changed_rows: A log of reevaluated rows, for dependent caches.
         passes: bool (N,), the rows that pass.
@@ -57,7 +59,7 @@ class RowResults(Struct, eq=False):
     filters: tuple[tuple[AnyPlugin, Any], ...]
     scorers: tuple[tuple[AnyPlugin, int, Any], ...]
     nodes: NodeTable
-    objects: object
+    objects: ref[ObjectStore]
     cursor: LogCursor[PodMove]
     changed_rows: ChangeLog[int]
     passes: Mask
@@ -84,7 +86,7 @@ class RowResults(Struct, eq=False):
             tuple(filters),
             tuple(scorers),
             cluster.nodes,
-            cluster.objects,
+            ref(cluster.objects),
             cluster.changes.cursor(),
             ChangeLog(MAX_CHANGED_ROWS),
             passes=np.zeros(node_count, bool),
@@ -101,9 +103,8 @@ class RowResults(Struct, eq=False):
 
     def is_reusable_for(self, cluster: ClusterState) -> bool:
         """Return whether the answers can be brought up to date for a cluster."""
-        return (
-            self.cursor.log is cluster.changes and self.objects is cluster.objects and not self.needs_full_evaluation
-        )
+        is_current = self.cursor.log is cluster.changes and self.objects() is cluster.objects
+        return is_current and not self.needs_full_evaluation
 
     def catch_up(self, cluster: ClusterState) -> None:
         """Reevaluate the rows whose pods or Node object changed since the last call."""
