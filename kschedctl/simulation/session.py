@@ -179,6 +179,11 @@ class Session:
             self._other_scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
         return self._other_scheduler
 
+    def free_caches(self) -> None:
+        """Drop the caches that hold arrays of all nodes for each workload, before the session lies idle for long."""
+        self.cluster.counts.clear()
+        self.scheduler.free_caches()
+
     def disable_preemption(self) -> None:
         """Schedule all later pods without preemption."""
         if self.scheduler.options.preemption:

@@ -191,6 +191,10 @@ class PodCountCache:
         self._pod_counts: BoundedCache[Hashable, PodCount] = BoundedCache(_MAX_CACHE_BYTES)
         self._moves_by_class = MovesByClass(cluster.changes)
 
+    def clear(self) -> None:
+        """Drop all counts."""
+        self._pod_counts.clear()
+
     def get(self, cache_key: Hashable, weights: Callable[[], Ints], *, live_only: bool = False) -> PodCount:
         """Like `count`, but `weights` returns the weights of all classes, int64 (C,)."""
         return self.count(cache_key, lambda first_class: _sparse_weights(weights(), first_class), live_only=live_only)

@@ -169,9 +169,13 @@ class Scheduler:
     def _cache_for(self, cluster: ClusterState) -> None:
         if self._cached_cluster is not cluster:
             self._cached_cluster = cluster
-            self._evaluation_cache = None
-            self._failure_cache = FailureCache()
-            self._ordinary_pods = {}
+            self.free_caches()
+
+    def free_caches(self) -> None:
+        """Drop the results of earlier decisions."""
+        self._evaluation_cache = None
+        self._failure_cache = FailureCache()
+        self._ordinary_pods = {}
 
     def filter_if_ordinary(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """See `OrdinaryPods.evaluate`. One of the profiles must handle the pod."""

@@ -71,7 +71,7 @@ class ClusterLessons:
         feasible = run_filters(pod)
         lesson.layout = self._layout
         lesson.feasible = feasible and replace(feasible, mask=feasible.mask.copy())  # the scheduler reuses its own
-        return feasible
+        return lesson.feasible
 
     def _narrowing_from(self, origin: Layout) -> Narrowing | None:
         if origin not in self._narrowings:

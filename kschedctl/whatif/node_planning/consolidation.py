@@ -321,6 +321,7 @@ class NodeRemovals:
         inspector: DecisionInspector | None,
         observer: Observer,
     ) -> _Rounds:
+        self.simulation.session.free_caches()
         simulator, kept, prices = self._candidates(self._session, requirements)
         bound = self._lower_bound(simulator, bound_for_prices(simulator.session, prices), kept, prices)
         found = VerifiedRemovals(self._session, RemovalProposal(simulator, prices, check.survival), check, inspector)

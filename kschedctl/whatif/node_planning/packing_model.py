@@ -100,6 +100,15 @@ class PackingModel:
         rules = {index: _spreading(pod, len(self.names), len(self.zones)) for index, pod in samples.items()}
         rules_by_pod = np.array([rules[pod.pod_class.index] for pod in self.pods], float)
         self.spreading = rules_by_pod.reshape(len(self.pods), len(_Spreading._fields)).T
+        self._arrivals = np.zeros((0, len(self.pods)), np.float32)
+
+    def arrivals(self, orders: int) -> NDArray[np.float32]:
+        """Return when each pod arrives in each of some orders, (S, P). All packings share this table."""
+        if len(self._arrivals) < orders:
+            self._arrivals = times = np.random.default_rng(0).random((orders, len(self.pods)), np.float32)
+            # As in the simulation, a workload's pods arrive together in every other order.
+            times[1::2] = times[1::2, self.first_replica[self.workload]]
+        return self._arrivals[:orders]
 
     def usable_by(self, pod: int) -> Mask:
         """Return the nodes that a pod could use if they were empty, bool (N,)."""
@@ -135,20 +144,18 @@ class Packing:
     """Where the pods of a `model` are, in each of several orders. A change returns a copy.
 
     Attributes:
-        host: int32 (S, P), the row of each pod's node, or `NO_NODE`.
+        host: (S, P), the row of each pod's node or `NO_NODE`, in the smallest type that holds all rows.
         free: float64 (R, S, N).
         is_open: bool (S, N), the nodes that take pods.
     """
 
     def __init__(self, model: PackingModel, orders: int) -> None:
         self.model = model
-        self.host = np.tile(model.host.astype(np.int32), (orders, 1))
+        self.host = np.tile(model.host.astype(np.min_scalar_type(-1 - len(model.names))), (orders, 1))
         self.free = np.repeat(model.free[:, None], orders, axis=1)
         self.is_open = np.tile(model.is_present, (orders, 1))
         self._in_zone = np.eye(len(model.zones))[model.zone]
-        self._arrival = np.random.default_rng(0).random(self.host.shape, np.float32)
-        # As in the simulation, a workload's pods arrive together in every other order.
-        self._arrival[1::2] = self._arrival[1::2, model.first_replica[model.workload]]
+        self._arrival = model.arrivals(orders)
         self._tie_break = np.random.default_rng(1).random(self.is_open.shape) * _SCORE_STEP
         self._drain_turn = np.random.default_rng(2).random(self.is_open.shape).argsort(axis=1)
 

@@ -86,6 +86,7 @@ class PlanOrders:
             gc.collect(1)  # the last order's cluster is full of reference cycles, and the CLI defers collection
             return problem_in(order)
 
+        self._first.session.free_caches()
         session = self._first.base_session
         jobs = self._jobs if session.is_self_contained else 1
         seconds_each = _SECONDS_PER_POD * len(session.loaded_pods)
@@ -94,6 +95,8 @@ class PlanOrders:
                 self._observer.progress("orders of events", done_count, len(orders) + 1)
                 if next(fails):
                     return problem_here(order)
+        if orders:
+            gc.collect(1)
         return None
 
     def spec_for(self, order: EventOrder) -> SimulationSpec:

@@ -59,6 +59,7 @@ class RemovalProposal:
         self.prices = prices
         self.scale_down_rules = ScaleDownRules(today.api_state)
         self._model = model = PackingModel(today)
+        today.session.free_caches()
         self._needs_margin = tolerance.is_required
         self._pods = group_pairs((model.names[row], pod.pod) for row, pod in zip(model.host, model.pods, strict=True))
         estimator = RiskEstimator(today, model, tolerance)
