@@ -147,7 +147,7 @@ def account_for_pods(api_state: ApiState) -> None:
 
 def _gone_pods(api_state: ApiState) -> Iterator[Pod]:
     """Yield the pods of the input that no longer exist, even if another has their name by now."""
-    missing = api_state.loaded.pod_keys - api_state.pod_keys
+    missing = api_state.deleted_pod_keys & api_state.loaded.pod_keys
     recreated = (key for key in api_state.stopped_pods if (pod := api_state.pod(key)) and not pod.is_terminating)
     for key in sorted(missing.union(recreated)):
         if (pod := api_state.loaded.pod(key)) is not None and not pod.is_terminal:

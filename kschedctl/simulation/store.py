@@ -105,6 +105,12 @@ class Store:
         """The keys of all pods, including finished ones."""
         return self._all_pods().keys()
 
+    @property
+    def deleted_pod_keys(self) -> set[Key]:
+        """The keys of the pods that have been deleted and do not exist again."""
+        pods = self._all_pods()
+        return {key for key in self._indexes.deleted if key not in pods}
+
     def snapshot(self) -> Store:
         """Return a copy that later writes do not affect."""
         store_copy = Store((), self._indexes.lazy_pods)
@@ -234,7 +240,7 @@ class Store:
 
     def _reindex_pod(self, key: Key, old_pod: Pod | None, new_pod: Pod | None) -> None:
         indexes = self._indexes
-        if new_pod is None and indexes.lazy_pods is not None:
+        if new_pod is None:
             indexes.deleted.add(key)
         if indexes.pod_writes is not None:
             indexes.pod_writes.extend(filter(None, (old_pod, new_pod)))

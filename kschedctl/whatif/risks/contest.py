@@ -121,12 +121,12 @@ class Contest:
         self._result = result
         self._cluster = cluster = result.session.cluster
         self._allocatable = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(float)
-        preempted = {victim.workload for victim in result.evictions}
+        self._preempted = {victim.workload for victim in result.evictions}
         self._records = {
             pod: pod.record
             for pod in result.tasks
             if pod.record is not None
-            and (pod.workload in preempted or not is_daemon_set_pod(pod.pod))
+            and (pod.workload in self._preempted or not is_daemon_set_pod(pod.pod))
             and (pod.placed or (pod.pending and pod.outcome is Outcome.UNSCHEDULABLE and not pod.was_pending))
         }
         self._groups = group_pairs(
@@ -186,6 +186,10 @@ class Contest:
         return room
 
     @cached_property
+    def _unscheduled(self) -> dict[WorkloadKey, list[TrackedPod]]:
+        return group_pairs((pod.workload, pod) for pod in self._result.unscheduled)
+
+    @cached_property
     def _full_by_pod(self) -> dict[TrackedPod, Mask]:
         return {pods[0]: self._full_nodes(pods) for pods in self._groups if not all(pod.placed for pod in pods)}
 
@@ -223,7 +227,6 @@ class Contest:
         )
         shares = _pending_shares(rivals, short)
         rivals_by_workload = group_pairs((rival.workload, rival) for rival in rivals)
-        unscheduled = Counter(pod.workload for pod in self._result.unscheduled)
         stakes = {}
         for key in shortage.exposed:
             own = rivals_by_workload.get(key, [])
@@ -238,7 +241,7 @@ class Contest:
                 may_lose = min(may_lose, _pods_to_free(missing, victims[key].requests))
             stakes[key] = Stake(
                 shortage,
-                wanted=running + unscheduled[key],
+                wanted=running + len(self._unscheduled.get(key, ())),
                 fewest=max(running - may_lose, 0),
                 most=running + sum(self._regained(entrant, short[entrant], victims) for entrant in own_short),
                 unmoved=running - placed,
@@ -313,14 +316,14 @@ class Contest:
     def _regained(self, entrant: _Entrant, full: Mask, preemptible: Collection[WorkloadKey]) -> int:
         """Return how many more pods a workload runs at best, if its pending pods come first."""
         key = entrant.workload
-        is_victim = any(victim.workload == key for victim in self._result.evictions)
+        is_victim = key in self._preempted
         if any(other != key for other in preemptible) and (is_victim or entrant.reachable[full].any()):
             count = entrant.pending_count  # other victims would leave other room
         else:
             count = self._slots_if_first(entrant, full)
         if count < entrant.pending_count:
             return count
-        waiting = (pod.blocked for pod in self._result.unscheduled if pod.workload == key and pod.blocked)
+        waiting = (pod.blocked for pod in self._unscheduled.get(key, ()) if pod.blocked)
         return entrant.pending_count + sum(reason.code == BlockCode.EARLIER_REPLICA for reason in waiting)
 
     def _slots_if_first(self, entrant: _Entrant, full: Mask) -> int:
@@ -370,7 +373,7 @@ class Contest:
                 requests = self._requests(record)
                 allowed = self._nodes_if_empty(record, spread_counts.PLUGIN_NAME)
                 free = room[record.priority] if _may_preempt(record) else self._free()
-                reachable = allowed & (_slots(free, requests) > 0)
+                reachable = allowed & _has_slot(free, requests)
                 allowed[self._hosts(pods)] = reachable[self._hosts(pods)] = True
                 entrants.append(_Entrant(pods, record, requests, allowed, reachable))
             # A rollout frees room as it goes, so its pods never met this cluster.
@@ -410,7 +413,7 @@ class Contest:
     def _full_nodes(self, pods: Sequence[TrackedPod]) -> Mask:
         """Return the nodes on which a pending pod lacks only room."""
         record = self._records[next(pod for pod in pods if not pod.placed)]
-        return self._nodes_if_empty(record) & (_slots(self._free(), self._requests(record)) < 1)
+        return self._nodes_if_empty(record) & ~_has_slot(self._free(), self._requests(record))
 
     def _nodes_if_empty(self, record: PodRecord, *skipped: str) -> Mask:
         """Return the nodes that a pod could use if no other pod requested anything."""
@@ -421,7 +424,7 @@ class Contest:
         phase.skipped.update((_FIT_PLUGIN, *skipped))
         filters = framework.run_filter_plugins(record, phase, Rows(cluster), row_mask=cluster.present.mask)
         passes: Mask = cluster.present.mask & (filters.codes == 0)
-        return passes & (_slots(self._allocatable, self._requests(record)) > 0)
+        return passes & _has_slot(self._allocatable, self._requests(record))
 
     def _requests(self, record: PodRecord) -> Floats:
         return np.append(self._cluster.pods.classes.requests[record.pod_class.index], 1).astype(float)
@@ -494,6 +497,12 @@ def _slots(free: Floats, requests: Floats) -> Floats:
     """Return how many pods fit in some free amounts, (..., R + 1)."""
     slots: Floats = (free[..., requests > 0] // requests[requests > 0]).min(axis=-1).clip(0)
     return slots
+
+
+def _has_slot(free: Floats, requests: Floats) -> Mask:
+    """Return where `_slots` is positive, without its slow division."""
+    has_slot: Mask = (free.T[requests > 0] >= requests[requests > 0, None]).all(axis=0)
+    return has_slot
 
 
 def _pods_to_free(amounts: Floats, requests: Floats) -> int:

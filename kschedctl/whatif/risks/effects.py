@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Final, Literal
 
 from kschedctl.objects.choices import OptionChoice
@@ -36,7 +37,7 @@ class RiskEffect(OptionChoice):
     BLOCKS_MAINTENANCE = "blocks-maintenance"
     """A drain cannot move its pods."""
 
-    @property
+    @cached_property
     def rank(self) -> int:
         """0 for the worst."""
         return list(RiskEffect).index(self)

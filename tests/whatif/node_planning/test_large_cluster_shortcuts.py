@@ -15,6 +15,7 @@ from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matri
 from kschedctl.whatif.node_planning.packing_model import true_cells
 from kschedctl.whatif.node_planning.plan_orders import PlanOrders
 from kschedctl.whatif.orders import options_for_order
+from kschedctl.whatif.risks import contest
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import RestartCheck
@@ -114,3 +115,24 @@ def test_other_orders_of_a_plan_are_the_same_without_inert_pods(seed):
         )
         assert len(full.tasks) - len(short.tasks) == 3
         assert consequences(short, today.simulator) == consequences(full, today.simulator)
+
+
+def test_node_has_a_slot_if_a_pod_fits_once():
+    rng = np.random.default_rng(0)
+    free = rng.integers(-2, 6, (200, 3)).astype(float)
+    for requests in rng.integers([0, 0, 1], 4, (20, 3)).astype(float):
+        assert np.array_equal(contest._has_slot(free, requests), contest._slots(free, requests) > 0)
+
+
+@each_generator
+def test_deleted_pods_are_those_that_a_comparison_finds(generate, sample_size):
+    for seed in range(sample_size(50, at_least=10)):
+        rng = random.Random(seed)
+        loaded = generate(rng).session
+        drained = drain(loaded, loaded.scheduler.options, rng.sample(loaded.cluster.nodes.names, 2), one_by_one=True)
+        with drained.simulator.fork() as fork:  # what a fork deletes comes back
+            for pod in fork.api_state.pods[:3]:
+                fork.api_state.evict_pod(pod)
+        api_state = drained.api_state
+        before = api_state.loaded.pod_keys
+        assert api_state.deleted_pod_keys & before == before - api_state.pod_keys, seed
