@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Bearing, Fix
 from kschedctl.advice.needs import is_amount, is_need
@@ -38,7 +40,13 @@ class _Field(NamedTuple):
         return self.owner == other.owner and longer.startswith(shorter)
 
 
-class Blame:
+def with_bearings(fixes: Sequence[Fix], causes: Causes, definitions: Definitions) -> list[Fix]:
+    """Judge the fixes for one question together, since one may prove what another repairs."""
+    blame = _Blame(causes, fixes, definitions)
+    return [replace(fix, bearing=blame.bearing(fix)) if fix.bearing is Bearing.ROOM else fix for fix in fixes]
+
+
+class _Blame:
     """The blamed settings of one question, given the `causes` of its blocked workloads and the `fixes` found."""
 
     def __init__(self, causes: Causes, fixes: Sequence[Fix], definitions: Definitions) -> None:
@@ -47,7 +55,8 @@ class Blame:
         self._proven = self._proven_fields(fixes)
         names_setting = bool(causes) and all(map(_names_setting, causes.values()))
         self._named = [field for field in self._diagnosed_fields() if names_setting and not is_amount(field.path)]
-        self._is_setting_at_fault = names_setting or bool(self._proven)
+        was_blamed_earlier = any(fix.bearing is Bearing.STOPGAP for fix in fixes)
+        self._is_setting_at_fault = names_setting or bool(self._proven) or was_blamed_earlier
 
     def bearing(self, fix: Fix) -> Bearing:
         """Return what a fix does about the cause."""

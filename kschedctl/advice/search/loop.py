@@ -12,9 +12,10 @@ from typing import Final
 
 from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.question import Failures, PodToFix
+from kschedctl.advice.search.blame import with_bearings
 from kschedctl.advice.search.drafts import DraftBuilder
 from kschedctl.advice.search.proof import Draft, FixQuestion, Judge
-from kschedctl.advice.search.ranking import is_alternative, is_harmless, ranked, ranked_with
+from kschedctl.advice.search.ranking import is_alternative, is_harmless, ranked
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.sources import table
 from kschedctl.advice.sources.anti_affinity_steps import is_repelled
@@ -37,13 +38,11 @@ def find_fixes(
     if question.outcome.passes:
         return []
     search = _Search(question, limits, costs)
-    fixes = search.judge.fixes(search.run())
+    fixes = list(map(search.judge.fix, search.run()))
     # A step for one workload may help some of its replicas.
     helpful = [fix for fix in fixes if fix.reach and (fix.helps or fix.candidates or not search.blocked)]
-    best = ranked(helpful, limits, costs)
-    if best and question.rivals:
-        return ranked_with(question.rivals, best[0])
-    return best or [fix for fix in fixes if fix.obstacle]
+    judged = with_bearings([*helpful, *question.rivals], search.judge.causes, question.definitions)
+    return ranked(judged, limits, costs) or [fix for fix in fixes if fix.obstacle]
 
 
 class _Search:

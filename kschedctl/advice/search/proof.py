@@ -18,7 +18,6 @@ from kschedctl.advice.fix import Bearing, Fix, FixReach
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
-from kschedctl.advice.search.blame import Blame
 from kschedctl.advice.sources.pdb_steps import PdbTrial
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
@@ -47,7 +46,7 @@ class FixQuestion(Struct, frozen=True, kw_only=True):
         source_kinds: The kinds of the sources to take steps from.
         ruled_out: The kinds of step that would only hide the cause.
         scope: What the fixes are sought for.
-        rivals: The fixes of an earlier search for the same question, among which to rank the best new one.
+        rivals: The fixes of an earlier search for the same question, to rank together with the new ones.
     """
 
     definitions: Definitions
@@ -90,12 +89,6 @@ class Judge:
             with candidate_errors():
                 self.outcomes[key] = self._question.ask(changes)
         return self.outcomes[key]
-
-    def fixes(self, drafts: Iterable[Draft]) -> list[Fix]:
-        """Return the drafts as fixes, each with its bearing on the cause. One draft may prove what another repairs."""
-        fixes = list(map(self.fix, drafts))
-        blame = Blame(self.causes, fixes, self._question.definitions)
-        return [replace(fix, bearing=blame.bearing(fix)) for fix in fixes]
 
     def fix(self, draft: Draft) -> Fix:
         """Return a draft as a fix. If it claims that the question passes, that is checked here."""

@@ -6,10 +6,7 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
 from kschedctl.advice.fix import Bearing, Fix, FixReach
-from kschedctl.advice.search.blame import Blame
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.causes.steps.candidate import idea_key
 from kschedctl.causes.steps.costs import COSTS
@@ -54,18 +51,6 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
         if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
             best.append(fix)
     return best
-
-
-def ranked_with(fixes: Sequence[Fix], found_later: Fix) -> list[Fix]:
-    """Rank a fix from a search of its own among those for the same question. It may prove a change to be at fault."""
-    assert found_later.definitions is not None
-    blame = Blame({}, [found_later], found_later.definitions)
-    rivals = [fix for fix in fixes if fix.scope == found_later.scope]
-    judged = [replace(fix, bearing=blame.bearing(fix)) if fix.bearing is Bearing.ROOM else fix for fix in rivals]
-    if found_later.bearing is Bearing.ROOM and any(fix.bearing is Bearing.STOPGAP for fix in judged):
-        found_later = replace(found_later, bearing=Bearing.STOPGAP)  # The other search has found a setting to blame.
-    best = ranked([found_later, *judged], SearchLimits(max_fixes=len(judged) + 1))
-    return [*best, *(fix for fix in fixes if fix.scope != found_later.scope)]
 
 
 def _approach(fix: Fix) -> Approach:

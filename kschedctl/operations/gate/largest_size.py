@@ -133,8 +133,9 @@ def largest_size_fixes(
         search = _SizeSearch(tests, meter, len(impact.after.session.loaded_pods))
         for field in islice(_raised_fields(impact, definitions), _MAX_FIELDS):
             if step := search.largest_step(field, definitions.release):
-                rivals = [fix for fix in fixes if not _undoes_size(fix)]
-                return fixes_among([[(step,)]], definitions, search.ask, blocked, rivals=rivals) or list(fixes)
+                rivals = [fix for fix in fixes if fix.scope == "question" and not _undoes_size(fix)]
+                best = fixes_among([[(step,)]], definitions, search.ask, blocked, rivals=rivals)
+                return [*best, *(fix for fix in fixes if fix.scope != "question")] if best else list(fixes)
     return list(fixes)
 
 

@@ -181,7 +181,7 @@ def fixes_among(
     admitted = [[steps for steps in own if not definitions.refuses(changes_of(steps))] for own in options]
     outcome = replace(NO_BETTER, options=admitted, remaining=frozenset(blocked))
     question = FixQuestion(definitions=definitions, ask=ask, outcome=outcome, scope=scope, rivals=rivals)
-    return find_fixes(question, _ONE_FIX)
+    return find_fixes(question, SearchLimits(max_fixes=1 + len(rivals)))
 
 
 def tested_advice(steps: Steps, definitions: Definitions, ask: Ask, blocked: Iterable[WorkloadKey]) -> list[Fix]:
