@@ -42,6 +42,8 @@ from kschedctl.workloads.uneven_labels import selected_label_keys
 
 _MAX_MIXES: Final = 12
 """How many combinations of node counts one search may simulate."""
+_MAX_PODS_FOR_TRIMMING: Final = 1000
+"""With more pods in a simulation, a trial costs much, and the one node that it may save is a small share."""
 
 
 class _Addition(NamedTuple):
@@ -94,6 +96,7 @@ def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeT
     max_mixes = min(_MAX_MIXES, (trials.runs_left - 1) // max(1, len(failing)))
     if failures.are_misconfigured or not node_types or max_mixes < 2:
         return
+    is_costly = any(len(result.tasks) > _MAX_PODS_FOR_TRIMMING for _, result in failing)
     requirements = PlanRequirements(
         failures.spec,
         node_types,
@@ -102,7 +105,7 @@ def _fewest_nodes(trials: Trials, failures: Failures, node_types: Sequence[NodeT
         questions=[simulation.question for simulation, _ in failing],
         first_results=[result for _, result in failing],
         # Nodes that just suffice in one order of events would fail in the next one.
-        keeps_margin=all(simulation.unordered for simulation, _ in failing),
+        keeps_margin=is_costly or all(simulation.unordered for simulation, _ in failing),
     )
     plan = find_cheapest_mix(failures.session, trials.question.options, requirements)
     trials.spend((plan.trials - 1) * len(failing))
