@@ -1,0 +1,167 @@
+"""Find the causes and the fixes of a scenario that has failed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import fix_errors
+from kschedctl.advice.fix import Fix
+from kschedctl.causes.base import key_of_named
+from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
+from kschedctl.observer import SILENT
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate.baseline import Baseline, optional_check
+from kschedctl.operations.gate.evaluation import Evaluation, evaluate
+from kschedctl.operations.gate.revisions import Revisions
+from kschedctl.operations.gate.scenario_orders import without_trials
+from kschedctl.operations.simulate.api import (
+    simulate_without_report,
+)
+from kschedctl.reports.gate.build import (
+    ScenarioDiagnosis,
+)
+from kschedctl.reports.model import Blocked
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import with_patches
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.comparison import Comparison
+from kschedctl.whatif.scenarios.scenario import Scenario
+
+if TYPE_CHECKING:
+    from kschedctl.operations.gate.failed_trials import FailedLosses
+    from kschedctl.operations.shared.since.search import SinceResult
+
+
+def diagnose(baseline: Baseline, evaluation: Evaluation, resizable: Scenario | None = None) -> ScenarioDiagnosis:
+    """Find the blocked workloads, the earlier change that blocked them, and the fixes.
+
+    If the scenario is given as `resizable`, a smaller release is among those.
+    """
+    from kschedctl.operations.gate.blocked import blocked_in_scenario  # only a failure needs it
+
+    verdict = evaluation.verdict
+    cluster = baseline.cluster
+    blocked = blocked_in_scenario(
+        verdict, baseline, evaluation.run.result, evaluation.outcomes, evaluation.blocked_by_drains
+    )
+    summary = verdict.simulation.cluster
+    if cluster.earlier is not None:
+        since = _search_since(baseline, evaluation, blocked)
+        summary = since.added_to(summary)
+        baseline = replace(baseline, cluster=since.cluster)
+    simulation = replace(verdict.simulation, cluster=summary)
+    fixes: list[Fix] = []
+    suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
+    if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
+        from kschedctl.advice.search.proof import with_preemption_note
+        from kschedctl.operations.gate.failed_trials import FailedLosses
+        from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice
+
+        blockers = summary.blockers
+        before = evaluation.comparison.impact.before.spec if evaluation.comparison and baseline.judges_change else None
+        losses = FailedLosses(baseline.inputs(baseline.release), baseline.expectations, before)
+        with fix_errors():
+            losses.learn(evaluation.outcomes, evaluation.run.result)
+            advice = scenario_advice(
+                baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats, losses
+            )
+            simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
+            fixes = (
+                list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
+            )
+            blocked = [without_failed_advice(entry, advice) for entry in blocked]
+        if resizable and _asks_for_too_much(evaluation):
+            with fix_errors():
+                fixes = _with_largest_size(fixes, blocked, resizable, baseline, evaluation, losses)
+    return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
+
+
+def _asks_for_too_much(evaluation: Evaluation) -> bool:
+    """Return whether a change uses up spare capacity, and no failure would remain without it."""
+    failed = [outcome for outcome in evaluation.outcomes if not outcome.passed]
+    if evaluation.comparison is None or any(each.is_excusable for outcome in failed for each in outcome.findings):
+        return False
+    return any(outcome.rule in ("survives", "max-utilization") for outcome in failed)
+
+
+def _with_largest_size(
+    fixes: list[Fix],
+    blocked: Sequence[Blocked],
+    scenario: Scenario,
+    baseline: Baseline,
+    evaluation: Evaluation,
+    losses: FailedLosses,
+) -> list[Fix]:
+    """Add a smaller release that passes, unless the first fix already corrects a field to a better value."""
+    from kschedctl.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
+    from kschedctl.operations.gate.largest_size import SizeTests, largest_size_fixes
+    from kschedctl.operations.shared.fixes.questions import definitions_of
+
+    first_steps = (fix.steps[0] for fix in fixes[:1] if fix.is_complete)
+    if any(step.kind in MISTAKE_KINDS or (step.kind is FixKind.REQUEST and step.evidence) for step in first_steps):
+        return fixes
+    cluster = baseline.cluster.with_options(replace(baseline.cluster.options, fixes=False))
+    blamed = evaluation.comparison
+    assert blamed is not None
+
+    def edited(changes: Sequence[Change]) -> Baseline:
+        release = with_patches(baseline.release, changes, cluster.pod_templates)
+        return replace(baseline, cluster=cluster, release=release, observer=SILENT)
+
+    def check_briefly(changes: Sequence[Change]) -> tuple[list[ExpectationResult], Comparison | None]:
+        trial = replace(edited(changes), expectations=without_trials(baseline.expectations))
+        return trial.check(simulate_without_report(cluster, trial.question, trial.release))
+
+    def rules_out(changes: Sequence[Change]) -> bool:
+        if not all(outcome.passed for outcome in check_briefly(changes)[0]):
+            return True
+        # The step claims that no larger size passes, so only a conclusive loss may reject one.
+        trial = edited(changes)
+        return bool(losses.failing(cluster.session, trial.inputs(trial.release).spec, only_conclusive=True))
+
+    def looks_worse(changes: Sequence[Change]) -> bool:
+        comparison = check_briefly(changes)[1] if baseline.judges_change else None
+        return comparison is not None and comparison.looks_worse(blamed)
+
+    def ask(changes: Sequence[Change]) -> FixOutcome:
+        trial = edited(changes)
+        after = evaluate(scenario, trial, Revisions(trial.release), ())
+        losses.learn(after.outcomes, after.run.result)
+        losses.learn_doubts(after.outcomes)
+        verdict = after.verdict
+        doubts = {caveat.code for caveat in verdict.simulation.cluster.caveats if caveat.is_open}
+        return (
+            FixOutcome() if verdict.passed and doubts.isdisjoint(("order-dependent", "base-outdated")) else NO_BETTER
+        )
+
+    keys = [key_of_named(entry.workload) for entry in blocked]
+    definitions = definitions_of(cluster, baseline.release)
+    return largest_size_fixes(blamed.impact, definitions, SizeTests(rules_out, looks_worse, ask), keys, fixes)
+
+
+def _search_since(baseline: Baseline, evaluation: Evaluation, blocked: Sequence[Blocked]) -> SinceResult:
+    from kschedctl.operations.gate.scenario_fixes import failed_simulations
+    from kschedctl.operations.shared.since.search import since_for_simulations
+
+    result = evaluation.run.result
+    questions = failed_simulations(evaluation.outcomes, baseline.expectations, result)
+    options = baseline.inputs(baseline.release).options
+    return since_for_simulations(baseline.cluster, questions, options, result.spec, blocked)
+
+
+def _passes_with_autoscaling(cluster: Cluster, baseline: Baseline, evaluation: Evaluation) -> bool | None:
+    """Check a failed scenario again with the cluster's autoscalers. Return None if that cannot help or cannot run."""
+    result = evaluation.run.result
+    was_previewed = evaluation.verdict.simulation.cluster.scale_up is not None or not result.pending
+    if evaluation.verdict.blockers or cluster.autoscales or not (was_previewed and result.session.has_autoscaler):
+        return None
+    autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
+    with optional_check(baseline.observer, "the preview with autoscaling"):
+        outcomes, _ = autoscaled.check(
+            simulate_without_report(autoscaled.cluster, baseline.question, baseline.release)
+        )
+        return all(outcome.passed for outcome in outcomes)
+    return None

@@ -1,0 +1,161 @@
+"""Simulate one scenario of a gate in one state of the cluster, and reach its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import chain
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.errors import KschedError
+from kschedctl.findings.subjects import CheckedScenario, NodeAutoscaling, RepeatedQuestion
+from kschedctl.operations.gate.baseline import Baseline, without_repeated_refusals
+from kschedctl.operations.gate.outdated_base import outdated_base_findings
+from kschedctl.operations.gate.revisions import Revisions
+from kschedctl.operations.gate.scenario_orders import repeat_scenario
+from kschedctl.operations.simulate.api import (
+    SimulationRun,
+    simulate_with_report,
+)
+from kschedctl.reports.gate.build import (
+    scenario_verdict,
+)
+from kschedctl.reports.gate.errors import error_text, skipped_document
+from kschedctl.reports.gate.model import ScenarioVerdict
+from kschedctl.reports.model import Caveat, ClusterSummary
+from kschedctl.reports.summaries import caveat_of
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.comparison import Comparison
+from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.whatif.simulate import SimulationResult
+
+
+class Evaluation(Struct, frozen=True):
+    """The results of a scenario before any search for causes or fixes."""
+
+    run: SimulationRun
+    outcomes: Sequence[ExpectationResult]
+    blocked_by_drains: Sequence[BlockedWorkload]
+    comparison: Comparison | None
+    verdict: ScenarioVerdict
+
+
+def evaluate(scenario: Scenario, baseline: Baseline, revisions: Revisions, unused_paths: Sequence[str]) -> Evaluation:
+    """Evaluate the revisions as they are written. If they pass, also try them with the values of the cluster."""
+    evaluation = _evaluate_as_written(scenario, baseline, revisions, unused_paths)
+    verdict = evaluation.verdict
+    if not verdict.passed:
+        return evaluation
+    summary = verdict.simulation.cluster
+    known = {caveat.code for caveat in summary.caveats if caveat.is_open}
+
+    def problem_of(merged: Baseline) -> str:
+        other = _evaluate_as_written(scenario, merged, revisions, unused_paths)
+        failures = (finding.effect or finding.message for each in other.outcomes for finding in each.findings)
+        caveats = (each for each in other.verdict.simulation.cluster.caveats if each.blocks or each.is_open)
+        return next(chain(failures, (each.reason for each in caveats if each.blocks or each.code not in known)), "")
+
+    findings = outdated_base_findings(baseline, problem_of)
+    doubts = [caveat_of(finding, baseline.cluster.allowed_caveats) for finding in findings]
+    simulation = replace(verdict.simulation, cluster=replace(summary, caveats=[*doubts, *summary.caveats]))
+    return replace(evaluation, verdict=replace(verdict, simulation=simulation)) if doubts else evaluation
+
+
+def _evaluate_as_written(
+    scenario: Scenario, baseline: Baseline, revisions: Revisions, unused_paths: Sequence[str]
+) -> Evaluation:
+    """Simulate the release, check the expectations, and collect the caveats."""
+    cluster = baseline.cluster
+    release = baseline.release
+    expectations = baseline.expectations
+    run = simulate_with_report(cluster, baseline.question, release, will_drain=expectations.evicts_pods, repeats=False)
+    outcomes, comparison = baseline.check(run.result)
+    if not all(outcome.passed for outcome in outcomes):
+        baseline.observer.progress("Searching for causes", 0, None)
+    base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
+    judged = comparison if baseline.judges_change else None
+    repeats = list(repeat_scenario(baseline.inputs(release), expectations, release, run.result, outcomes, judged))
+    reach = judged.reach if judged else None
+    summary = cluster.checked(
+        _without_unrelated_doubt(baseline, run, outcomes),
+        CheckedScenario(cluster.input, run.result, expectations, outcomes, unused_paths, base_error, reach),
+        *(RepeatedQuestion(cuts=repeat.cuts) if repeat.is_shared else repeat for repeat in repeats),
+    )
+    outcomes, blocked_by_drains = _explain_drains(baseline, run.result, outcomes)
+    outcomes = [_explain_preemptions(baseline, run.result, outcome) for outcome in outcomes]
+    counted, excused = _split_caveats(baseline, summary.caveats, outcomes, revisions.shared_problems)
+    excused += cluster.caveats(*(repeat for repeat in repeats if repeat.is_shared))
+    has_release = release.raw_input is not None or baseline.base is not None
+    if has_release and cluster.omissions.incomplete_workloads and all(outcome.passed for outcome in outcomes):
+        from kschedctl.operations.gate.missing_pods import with_harmless_gaps_as_notes  # few inputs lack pods
+
+        counted = with_harmless_gaps_as_notes(baseline, counted)
+    simulation = replace(run.report, cluster=replace(summary, caveats=counted))
+    verdict = scenario_verdict(scenario, outcomes, simulation, release, excused)
+    return Evaluation(run, outcomes, blocked_by_drains, comparison, verdict)
+
+
+def _explain_preemptions(
+    baseline: Baseline, result: SimulationResult, outcome: ExpectationResult
+) -> ExpectationResult:
+    if outcome.rule != "no-preemption" or outcome.passed:
+        return outcome
+    from kschedctl.operations.gate.preemptors import with_preemption_causes  # only a failure needs it
+
+    return with_preemption_causes(outcome, baseline, result)
+
+
+def _without_unrelated_doubt(
+    baseline: Baseline, run: SimulationRun, outcomes: Sequence[ExpectationResult]
+) -> ClusterSummary:
+    """Drop the doubt whether pods that were already pending get a new node, if the scenario passes without them."""
+    summary = run.report.cluster
+    result = run.result
+    if not result.api_state.autoscaling.enabled or baseline.expectations.max_new_nodes is not None:
+        return summary
+    if not (all(outcome.passed for outcome in outcomes) and all(pod.was_pending for pod in result.unscheduled)):
+        return summary
+    scale_up = ScaleUpOutcome.from_simulation(result)
+    with_pending, without_pending = (
+        baseline.cluster.caveats(NodeAutoscaling(result.session, outcome, counted=True))
+        for outcome in (scale_up, replace(scale_up, unscheduled=()))
+    )
+    unrelated = [caveat for caveat in with_pending if caveat not in without_pending]
+    return replace(summary, caveats=[caveat for caveat in summary.caveats if caveat not in unrelated])
+
+
+def _explain_drains(
+    baseline: Baseline, result: SimulationResult, outcomes: list[ExpectationResult]
+) -> tuple[list[ExpectationResult], list[BlockedWorkload]]:
+    """Return the outcomes with next steps for their failed drains, and the workloads that those drains block."""
+    if not any(violation.drained for outcome in outcomes for violation in outcome.findings):
+        return outcomes, []
+    from kschedctl.operations.gate.blocked_drains import with_drain_advice  # slow to import
+
+    upgradable = baseline.expectations.upgradable
+    advised = [with_drain_advice(outcome, upgradable, result, baseline.cluster) for outcome in outcomes]
+    return [outcome for outcome, _ in advised], [entry for _, entries in advised for entry in entries]
+
+
+def _split_caveats(
+    baseline: Baseline,
+    caveats: Sequence[Caveat],
+    outcomes: Sequence[ExpectationResult],
+    shared_problems: Sequence[KschedError],
+) -> tuple[list[Caveat], list[Caveat]]:
+    """Return the caveats that count, including those about the base revision, and the ones that it excuses."""
+    allowed = baseline.cluster.allowed_caveats
+    violation_codes = ("api-removed", "unknown-fields") if baseline.expectations.no_unread else ("api-removed",)
+    caveats = [caveat for caveat in caveats if caveat.code not in violation_codes]  # expectations report those
+    excused = baseline.excused(caveats)
+    skipped = [skipped_document(problem, allowed) for problem in shared_problems]
+    base_findings = [
+        *baseline.helm_findings(outcomes, caveats, excused),
+        *baseline.undeployed_findings(outcomes, excused),
+    ]
+    caveats = [*caveats, *skipped, *(caveat_of(finding, allowed) for finding in base_findings)]
+    excused += (caveat for caveat in skipped if not baseline.stops_change(caveat))
+    return without_repeated_refusals([caveat for caveat in caveats if caveat not in excused], outcomes), excused
