@@ -96,7 +96,7 @@ class PlanOrders:
                 if next(fails):
                     return problem_here(order)
         if orders:
-            gc.collect(1)
+            gc.collect(1)  # the last order's cluster, before the caller builds more
         return None
 
     def spec_for(self, order: EventOrder) -> SimulationSpec:

@@ -501,8 +501,7 @@ def _slots(free: Floats, requests: Floats) -> Floats:
 
 def _has_slot(free: Floats, requests: Floats) -> Mask:
     """Return where `_slots` is positive, without its slow division."""
-    has_slot: Mask = (free.T[requests > 0] >= requests[requests > 0, None]).all(axis=0)
-    return has_slot
+    return np.asarray((free.T[requests > 0] >= requests[requests > 0, None]).all(axis=0))
 
 
 def _pods_to_free(amounts: Floats, requests: Floats) -> int:
