@@ -10,6 +10,7 @@ import pytest
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice import pod_trial
+from kschedctl.advice.search import ranking
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
@@ -261,7 +262,8 @@ def _rank_by_cost_alone(monkeypatch):
     # A cheap new node would win nearly every comparison.
     monkeypatch.setitem(COSTS, "new-node", 5)
     monkeypatch.setitem(COSTS, "request", 2)
-    monkeypatch.setattr(pod_trial, "highest_risk", lambda changes: Risk.SAFE)
+    for module in (pod_trial, ranking):
+        monkeypatch.setattr(module, "highest_risk", lambda changes: Risk.SAFE)
 
 
 def _by_cost(loaded, candidate, decision):

@@ -98,7 +98,8 @@ def _drawbacks(fix: Fix) -> _Drawbacks:
 
 def is_harmless(steps: Sequence[ChangeStep]) -> bool:
     """Return whether some steps have none of the three gravest drawbacks."""
-    return not (highest_risk(steps) is Risk.DISRUPTIVE or causes_outage(steps) or gives_way(steps))
+    risks = [highest_risk(steps), *(step.origin.trial_risk for step in steps if step.origin)]
+    return not (Risk.DISRUPTIVE in risks or causes_outage(steps) or gives_way(steps))
 
 
 def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits) -> bool:
