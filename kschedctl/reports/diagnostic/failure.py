@@ -144,7 +144,9 @@ def _steps(
     scope = subject.overview.step_scope if subject.overview else ""
     steps = [_tested_step(cause, fix, answer, scope) for fix in fixes]
     if advice := cause.statement.located_step:
-        position = next((index for index, fix in enumerate(fixes) if _follows_advice(fix, cause)), len(fixes))
+        # Next to a fix with a trade-off, it comes second, which is the last place that every screen shows.
+        leading = fixes if all(fix.risk == "safe" for fix in fixes[:1]) else fixes[:1]
+        position = next((index for index, fix in enumerate(leading) if _follows_advice(fix, cause)), len(leading))
         steps[position:position] = _open_advice(cause, advice, fixes) if position else [advice]
     return [*_without_repeats(steps), *subject.steps]
 
