@@ -70,10 +70,11 @@ def test_equivalent_pods_are_grouped_and_each_listed_once(run, verb):
 def without_name(report):
     """Remove the pod's name from a report, along with `rooms`, which only single-pod reports have.
 
-    A blocked workload and the summary count the pods that the report stands for.
+    A blocked workload and the summary count the pods that the report stands for, and a cause calls one pod "it".
     """
     counts = [[row["count"] for row in entry["facts"]["pods"]] for entry in report["blocked"]]
-    report = json.loads(json.dumps(report).replace(report["pod"]["name"], "POD"))
+    text = json.dumps(report).replace(report["pod"]["name"], "POD")
+    report = json.loads(text.replace("each pod requests", "it requests"))
     for entry, pod_counts in zip(report["blocked"], counts, strict=True):
         entry["facts"]["pods"] = pod_counts  # the rows also name the pod's siblings
         assert entry.pop("pods") == 1 + len(report["pod"]["equalPods"])
