@@ -732,6 +732,7 @@ MOVED: Final = {
     "whatif.world.utilization:why_closed": "whatif.changes.utilization:unschedulable_reason",
     "whatif.world.world": "simulation.api_state",
     "whatif.world.world:PodOrigin": "simulation.tracked_pod",
+    "whatif.world.world:RolloutMode": "simulation.modes",
     "whatif.world.world:World": "simulation.api_state:ApiState",
     "whatif.world.world:successor": "simulation.replacement:replacement_pod",
     "workloads:PodGroups": "workloads:PodsByWorkload",
