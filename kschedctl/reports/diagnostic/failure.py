@@ -207,8 +207,10 @@ def _follows_advice(fix: FixReport, cause: StatedCause) -> bool:
 
 
 def _concerns_root(fix: FixReport, cause: StatedCause) -> bool:
-    """Return whether a fix is about the workload that the headline's one waits for, if there is one."""
-    root = cause.entries[0].root if cause.entries else None
+    """Return whether a fix is about the workload that the others wait for, if there is one."""
+    # A fix that passes has also removed the cause of a headline that is about the root itself.
+    entries = cause.entries[:1] if fix.is_complete else cause.entries
+    root = next((entry.root for entry in entries if entry.root), None)
     return root is None or root.is_cycle or root.workload in {*fix.helps, *(change.object for change in fix.changes)}
 
 
