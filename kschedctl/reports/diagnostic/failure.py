@@ -203,6 +203,8 @@ def _follows_advice(fix: FixReport, cause: StatedCause) -> bool:
         return True
     if cause.step_stops_pods and fix.risk == "safe":
         return False
+    if not cause.entries:  # Fixes are judged against the causes of blocked workloads, and this is none of those.
+        return cause.step_comes_first and fix.kinds == ["new-node"]
     return (cause.step_comes_first and not fix.repairs_cause) or not _concerns_root(fix, cause)
 
 
