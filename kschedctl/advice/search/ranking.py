@@ -46,7 +46,7 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
     for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
         is_new_approach = _approach(fix) not in map(_approach, best)
         is_wanted = len(best) < limits.max_fixes or is_new_approach
-        if best and not limits.allow_disruptive and _edits_outside_release(fix) - _edits_outside_release(best[0]):
+        if best and not limits.allow_disruptive and _goes_too_far(fix, best[0]):
             continue
         if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
             best.append(fix)
@@ -55,6 +55,11 @@ def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float
 
 def _approach(fix: Fix) -> Approach:
     return Approach.of(fix.kinds[0], is_disruptive=fix.risk is Risk.DISRUPTIVE)
+
+
+def _goes_too_far(alternative: Fix, best: Fix) -> bool:
+    further_workloads = _edits_outside_release(alternative) - _edits_outside_release(best)
+    return alternative.kinds[0] in _BLUNT_KINDS or bool(further_workloads)
 
 
 def _edits_outside_release(fix: Fix) -> set[str]:
@@ -113,8 +118,6 @@ def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits
     if step.is_last_resort:
         keeps_request = step.kind is FixKind.NEW_NODE and best_step.kind in (FixKind.REQUEST, FixKind.UNDO)
         return best_step.is_last_resort or keeps_request or limits.allow_disruptive
-    if step.kind in _BLUNT_KINDS:
-        return limits.allow_disruptive
     if best_step.kind not in MISTAKE_KINDS:
         return True
     if step.kind is FixKind.TOLERATION:
