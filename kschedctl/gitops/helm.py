@@ -14,6 +14,9 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.gitops.chart_inputs import check_chart, check_local_dependencies
+from kschedctl.gitops.charts.options import HelmOptions
+from kschedctl.gitops.charts.package import mapping_in
+from kschedctl.gitops.charts.values import SET_FLAGS, UserValues, ValuesFile, assignments_of
 from kschedctl.gitops.documents import Document, Object, get, load, parse
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.programs import Programs
@@ -105,8 +108,28 @@ def template(programs: Programs, release: ChartRelease) -> list[Document]:
             path = programs.directory() / "values.yaml"
             path.write_text(text, "utf-8")
             arguments.append(f"--values={path}")
-        programs.helm_outputs[key] = _run_template(programs, release.name, chart, arguments, release.is_upgrade)
+        try:
+            programs.helm_outputs[key] = _run_template(programs, release.name, chart, arguments, release.is_upgrade)
+        except RenderError as error:
+            error.detail = _without_values(error.detail, release)
+            raise
     return list(parse(programs.helm_outputs[key]))
+
+
+def _without_values(output: str, release: ChartRelease) -> str:
+    """Mask Helm's error for the log, since values can come from Secrets that CI does not know."""
+    from kschedctl.gitops.charts.secrecy import ValueMask  # only a failure needs it
+
+    flags = [(flag, text) for flag, _, text in (flag.partition("=") for flag in release.flags) if flag in SET_FLAGS]
+    files = (ValuesFile(f"values file {number}", text.encode()) for number, text in enumerate(release.values, 1))
+    mask = ValueMask(UserValues(tuple(files), tuple(assignments_of(HelmOptions(settings=flags)))))
+    if mask.unread:
+        return f"its error may quote a secret and is not shown, because {mask.unread[0]}; to see it, run helm template"
+    templates = (path for path in release.chart.rglob("templates/**/*") if path.is_file())
+    mask.add_chart_text(f"{path} {path.read_text('utf-8', 'replace')}" for path in templates)
+    defaults = release.chart / "values.yaml"
+    mask.add_defaults([release.defaults, mapping_in(defaults.read_bytes()) if defaults.is_file() else {}])
+    return mask.masked_error(output)
 
 
 def _run_template(programs: Programs, name: str, chart: Path, arguments: list[str], is_upgrade: bool) -> str:

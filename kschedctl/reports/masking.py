@@ -83,7 +83,7 @@ def _with_masked_values(report: T) -> T:
         if mask != value:
             # The error of a parser quotes only the word that it cannot read.
             masks |= {word: MASK for word in re.findall(r"\w+", value) if not (word in mask or is_harmless(word))}
-            masks |= dict.fromkeys(_spellings(value), mask)
+            masks |= dict.fromkeys(spellings(value), mask)
     masks = {text: mask for text, mask in masks.items() if not any(text in name for name in names)}
     if not masks:
         return report
@@ -117,7 +117,7 @@ def _masks_in(part: object) -> Iterator[tuple[str, str]]:
     yield from ((url, mask) for url in re.findall(URL, part) if (mask := mask_credentials(url)) != url)
 
 
-def _spellings(value: str) -> set[str]:
+def spellings(value: str) -> set[str]:
     """Return the forms of a value in messages, JSON Pointers, patches, YAML, shell commands and shortened text."""
     forms = {value, value.replace("~", "~0").replace("/", "~1")}
     forms |= {encode(form)[1:-1] for form in forms for encode in (json.dumps, go_json, quote, repr)}

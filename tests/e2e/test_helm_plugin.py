@@ -120,3 +120,22 @@ def test_install_may_use_its_own_crds(helm):
     assert helm.whatif("upgrade api ./web --set replicas=2") == (0, set())
     helm.deploy("uninstall api")
     helm.cluster.kubectl("delete", "crd", name)
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "{{ fail .Values.password }}",
+        '{{ fail (index (lookup "v1" "Secret" .Release.Namespace "db").data "password" | b64dec) }}',
+        with_pod_fields('hostname: {{ (lookup "v1" "Secret" .Release.Namespace "db").data.password | b64dec }}'),
+    ],
+)
+def test_no_password_of_the_cluster_is_shown(helm, cluster, template):
+    write_chart()
+    helm.deploy("install api ./web --set password=Swordfish_1")
+    cluster.kubectl("create", "secret", "generic", "db", "--from-literal=password=Swordfish_2")
+    write_chart({"web": template})
+    result = helm.run("whatif upgrade api ./web --no-fixes --jobs 1 -o json")
+    assert result.returncode != 0
+    assert json.loads(result.stdout)["verdict"] != "yes"
+    assert "Swordfish" not in result.stdout + result.stderr

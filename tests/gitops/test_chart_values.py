@@ -80,3 +80,27 @@ def test_key_is_found_in_the_last_document_that_has_it(encoding, newline):
 def test_value_that_an_anchor_shares_is_changed_with_a_flag(key, is_edited):
     file = ValuesFile("a.yaml", b"web: &size\n  cpu: 1\napi: *size\njob:\n  <<: *size\nown:\n  cpu: 1\n")
     assert (UserValues((file,)).file_to_edit((key, "cpu")) is file) == is_edited
+
+
+@pytest.mark.parametrize(
+    "text", ["a: &x 1\nb: &x 2\ncpu: *x", "a: !vault x\ncpu: 2", "cpu: 1\ncpu: 2", "a: 2001-13-45\ncpu: 2"]
+)
+def test_file_is_read_as_helm_reads_it(text):
+    file = ValuesFile("a.yaml", text.encode())
+    assert (file.data["cpu"], file.unparsed_line) == (2, None)
+
+
+@pytest.mark.parametrize(("text", "line"), [("a: *x", 1), ("{}\n---\na: 1\n b: 2", 4), ("# list\n- a", 2)])
+def test_file_that_cannot_be_parsed_is_not_empty(text, line):
+    user = UserValues((FILE, ValuesFile("a.yaml", text.encode())))
+    assert user.files[1].unparsed_line == line
+    assert not UserValues(user.files[1:]).is_empty
+    assert user.file_to_edit(("replicas",)) is None
+
+
+def test_rendered_text_made_of_names_stays_in_a_report():
+    mask = ValueMask(UserValues())
+    mask.add_defaults({"restartPolicy": "OnFailure"})
+    annotations = {"owner": "shop/web", "policy": "OnFailure", "found": "hunter2"}
+    mask.add_manifests([{"kind": "Pod", "metadata": {"name": "web", "namespace": "shop", "annotations": annotations}}])
+    assert mask.masked(list(annotations.values())) == ["shop/web", "OnFailure", "***"]

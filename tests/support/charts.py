@@ -1,15 +1,20 @@
 """Charts for tests, a cluster in which one is installed, and a stand-in for Helm."""
 
 import json
+import os
 import re
 import tarfile
 from contextlib import contextmanager
 from pathlib import Path
 from unittest import mock
 
+from kschedctl import Cluster, SchedulingOptions
+from kschedctl.gitops.charts.options import HelmCommand, HelmOptions
 from kschedctl.gitops.charts.package import pack, unpack
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.programs import Programs
+from kschedctl.operations.gate import api
+from kschedctl.operations.shared.inputs.options import SimulationOptions
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -83,6 +88,48 @@ def gate(objects=(), *flags, chart="web", output="json", **header):
 def verdict(result):
     """Return the exit code, and the ids of the unknowns."""
     return result.exit_code, [each["code"] for each in result.report["findings"] if each["weight"] == "unknown"]
+
+
+def live_gate(objects=(), *, deployed_values=None, found=None, stored="", action="upgrade", **options):
+    """Gate the chart as the plugin does in a live cluster. The real Helm renders it, and the rest is made up.
+
+    Args:
+        objects: The cluster's objects.
+        deployed_values: The values of the release, or None if Helm cannot read them.
+        found: Values that only a dry run gets, in place of what a lookup finds.
+        stored: The manifest of the deployed revision.
+        action: Helm's subcommand. An install has no history.
+        options: Further fields of HelmOptions.
+    """
+    real_run = Programs.run
+
+    def run(programs, program, command, *arguments, task):
+        if command == "history":
+            return json.dumps([{"revision": 1, "status": "deployed"}] if action == "upgrade" else [])
+        if command == "get" and arguments[0] == "values" and deployed_values is None:
+            raise RenderError("helm failed", detail="Error: connection refused")
+        if command == "get":
+            return stored if arguments[0] == "manifest" else json.dumps(deployed_values)
+        if command != action:
+            return real_run(programs, program, command, *arguments, task=task)
+        Path("hidden.json").write_text(json.dumps((deployed_values or {}) | (found or {})))
+        given = (argument for argument in arguments if argument.startswith(("--values", "--set")))
+        manifest = real_run(programs, program, "template", *arguments[:2], "--values=hidden.json", *given, task=task)
+        return json.dumps({"manifest": manifest, "config": deployed_values})
+
+    Path("cluster.json").write_text(json.dumps(snapshot(objects)))
+    command = HelmCommand(action=action, asks_cluster=True)
+    helm = HelmOptions(release=RELEASE, command=command, environment=os.environ, **options)
+    scheduling = SchedulingOptions(fixes=False, orders=1)
+    with mock.patch.object(Programs, "run", run):
+        return api.gate(
+            [],
+            lambda _: Cluster.load("cluster.json", options=scheduling),
+            scheduling,
+            manifests=["web"],
+            shared=SimulationOptions(namespace=m.NAMESPACE),
+            helm=helm,
+        )
 
 
 @contextmanager

@@ -16,12 +16,12 @@ from kschedctl.errors import InputError, Place, UsageError, printable_path
 from kschedctl.gitops.chart_inputs import check_chart
 from kschedctl.gitops.charts.capabilities import Capabilities
 from kschedctl.gitops.charts.options import HelmOptions
-from kschedctl.gitops.charts.package import ChartFiles, default_values, mapping_in, pack, unpack
+from kschedctl.gitops.charts.package import ChartFiles, default_values, file_of_template, mapping_in, pack, unpack
 from kschedctl.gitops.charts.secrecy import ValueMask
 from kschedctl.gitops.charts.template_edits import Assumptions, edited, template_code
 from kschedctl.gitops.charts.values import UserValues
 from kschedctl.gitops.documents import objects_in, parse
-from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.failures import ProgramTimeoutError, RenderError
 from kschedctl.gitops.helm import template_arguments
 from kschedctl.gitops.options import RenderOptions
 from kschedctl.gitops.programs import Programs
@@ -32,7 +32,10 @@ from kschedctl.sources.credentials import mask_credentials
 
 _MAX_ERROR_LENGTH: Final = 500
 _NOISE: Final = re.compile(r"(?m)^(?:Use --debug flag|WARNING:|level=|\S+\.go:\d+:|Pulled:|Digest:).*")
-_OWN_WORDS: Final = "error template templates yaml values chart line helm failed parsing key has no value file"
+_OWN_FILE: Final = re.compile(r"(?<!\S)\S*/chart-\w+/\w+/(values-\d+|chart\.tgz)")
+_TEMPLATE_LINE: Final = re.compile(r"(?<![^\s(])([^\s(:]+/templates/[^\s:)]+)(?::(\d+))?")
+_TIMEOUT_HINT: Final = "If it is only slow, set KSCHEDCTL_RENDER_TIMEOUT to a longer time, such as 30m."
+RENDER_FAILURE: Final = "Helm cannot render the chart"
 
 
 class HelmError(InputError):
@@ -40,9 +43,15 @@ class HelmError(InputError):
 
     Attributes:
         output: What it has printed. It can quote any value, so it never goes into a report.
+        quotation: The same with the values masked. It is empty if some values are not known.
+        withheld_because: Which those are, as a clause.
+        command: The command that shows an error which is withheld.
     """
 
     output = ""
+    quotation = ""
+    withheld_because = ""
+    command = ""
 
 
 class ChartClient:
@@ -62,6 +71,7 @@ class ChartClient:
         self._chart = chart.removesuffix(RECURSIVE_SUFFIX)
         self._outputs: dict[str, str | HelmError] = {}
         self.name = mask_credentials(printable_path(self._chart))
+        mask.add_chart_text([self.name, *(file.name for file in values.files)])
 
     @cached_property
     def major_version(self) -> int:
@@ -139,12 +149,20 @@ class ChartClient:
         with self.calling() as (programs, directory):
             (directory / "chart.tgz").write_bytes(package)
             arguments = [*command, str(directory / "chart.tgz"), *flags, *self.options.render_flags]
-            return self.run(programs, [*arguments, *values.arguments(directory)], "Helm cannot render the chart")
+            return self.run(programs, [*arguments, *values.arguments(directory)], RENDER_FAILURE)
 
     def show_names_in(self, manifests: str) -> None:
         """Let reports show the values that have become names or scheduling settings."""
+        self._chart_mask.add_manifests(objects_in(parse(manifests)))
+
+    @cached_property
+    def _chart_mask(self) -> ValueMask:
+        """The mask, once it knows the chart's own words and credentials."""
+        templates = (content for path, content in self.files.items() if "templates/" in path)
+        texts = (content.decode(errors="replace") for content in templates)
+        self.mask.add_chart_text([str(self.metadata.get("name")), *self.files, *texts])
         self.mask.add_defaults(self.defaults)
-        self.mask.add_manifests(objects_in(parse(manifests)))
+        return self.mask
 
     @contextmanager
     def calling(self) -> Iterator[tuple[Programs, Path]]:
@@ -174,25 +192,46 @@ class ChartClient:
         """Return Helm's output. `failure` starts the message of an error."""
         try:
             return programs.run(self.options.program, *arguments, task=f"helm {arguments[0]}")
+        except ProgramTimeoutError as error:
+            error.hint = _TIMEOUT_HINT
+            raise
         except RenderError as error:
-            cause = self._cause(error.detail) or error.message
-            helm_error = HelmError(f"{failure}: {cause}", place=Place(self.name), hint=self._hint(error.detail))
-            helm_error.output = error.detail
-            raise helm_error from None
+            output = error.detail or error.message
+        if self.mask.unread and failure == RENDER_FAILURE:
+            raise self.withheld_error(output, self.mask.unread[0], ["template", self.name])
+        raise self.quoted_error(failure, output)
 
-    def _cause(self, output: str) -> str:
+    def quoted_error(self, failure: str, output: str) -> HelmError:
+        """Return an error that quotes Helm. The mask must have every value that the output can hold."""
+        mask = self._chart_mask if "files" in vars(self) else self.mask
+        quotation = " ".join(mask.masked_error(self.message_in(output)).split()).removesuffix(".")
+        if len(quotation) > _MAX_ERROR_LENGTH:
+            quotation = f"{quotation[:_MAX_ERROR_LENGTH]} ..."
+        error = HelmError(f"{failure}: {quotation or 'it gives no reason'}", place=Place(self.name))
+        error.hint, error.output, error.quotation = self._hint(output), output, quotation
+        return error
+
+    def withheld_error(self, output: str, reason: str, command: Sequence[str]) -> HelmError:
+        """Return an error that names only the template, and the Helm command that shows the rest."""
+        places = (match for match in _TEMPLATE_LINE.finditer(output) if file_of_template(self.files, match[1]))
+        place = next((f" in {match[0]}" for match in places), "")
+        files = (f"--values={file.name}" for file in self.values.files)
+        error = HelmError(
+            f"{RENDER_FAILURE}{place}. Its error may quote a secret and is not shown, because {reason}",
+            place=Place(self.name),
+        )
+        error.output, error.withheld_because = output, reason
+        error.command = shlex.join(["helm", *command, *files])
+        error.hint = f"To see it, run {error.command}{' with your --set flags' if self.values.settings else ''}."
+        return error
+
+    def message_in(self, output: str) -> str:
+        """Return Helm's error without its log lines, and with the user's names for the temporary files."""
         paths = {f"values-{index}": file.name for index, file in enumerate(self.values.files)}
         paths["chart.tgz"] = self.name
         output = _NOISE.sub("", output)
-        output = re.sub(r"(?<!\S)\S*/chart-\w+/\w+/(values-\d+|chart\.tgz)", lambda match: paths[match[1]], output)
-        output = re.sub(r"(?m)^Error: ((INSTALLATION|UPGRADE) FAILED: )?", "", output)
-        known = [_OWN_WORDS, *paths.values()]
-        if "files" in vars(self):
-            self.mask.add_defaults(self.defaults)
-            known += (f"{path} {text!r}" for path, text in self.files.items() if "templates/" in path)
-            known.append(str(self.metadata.get("name")))
-        cause = " ".join(self.mask.masked_error(output, " ".join(known)).split()).removesuffix(".")
-        return cause if len(cause) <= _MAX_ERROR_LENGTH else f"{cause[:_MAX_ERROR_LENGTH]} ..."
+        output = _OWN_FILE.sub(lambda match: paths.get(match[1], match[1]), output)
+        return re.sub(r"(?m)^Error: ((INSTALLATION|UPGRADE) FAILED: )?", "", output).strip()
 
     def _hint(self, output: str) -> str:
         if "missing in charts/" in output:

@@ -2,21 +2,33 @@
 
 from __future__ import annotations
 
+import json
 import re
+from collections.abc import Sequence
+from functools import cached_property
 from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import InputError
-from kschedctl.gitops.charts.client import ChartClient, HelmError
+from kschedctl.gitops.charts.client import RENDER_FAILURE, ChartClient, HelmError
+from kschedctl.gitops.charts.options import RESET_VALUES
 from kschedctl.gitops.charts.package import crd_files
-from kschedctl.gitops.charts.values import UserValues
-from kschedctl.gitops.documents import split_documents
+from kschedctl.gitops.charts.values import UserValues, ValuesFile
+from kschedctl.gitops.documents import Object, split_documents
 from kschedctl.sources.charts import HelmRun
 
 _UNKNOWN_KIND: Final = re.compile("no matches for kind|ensure CRDs are installed first")
 _REFUSAL: Final = re.compile("cannot be imported|unable to build kubernetes objects|error validating|no matches for")
+_MENTIONS_LOOKUP: Final = re.compile(r"\blookup\b")
+_STATEMENT_OF_NAMES: Final = re.compile(
+    r'[A-Z]\w+ "[-.:a-z0-9]+" in namespace "[-a-z0-9]*" exists and cannot be imported into the current release'
+    r'|no matches for kind "[A-Z]\w+" in version "[-./a-z0-9]+"'
+    r"|chart requires kubeVersion: [-<>=~^|,.x\d ]+ which is incompatible with Kubernetes v[\d.]+"
+)
+"""The parts of Helm's errors that have nothing but valid names and versions."""
 
 
 class Revision(Struct, frozen=True):
@@ -54,6 +66,7 @@ class LiveRelease:
         self._client = client
         self._target = [f"--namespace={namespace}", "--", name]
         self._dry_runs: dict[str, DryRun] = {}
+        self._deployed_text = ""
         try:
             output = self._read("history", "--output=json")
         except HelmError as error:
@@ -64,8 +77,12 @@ class LiveRelease:
 
     def stored_manifest(self) -> str:
         """Return the manifest that an upgrade starts from: that of the last deployed revision, or else of the last."""
+        return self._read("get", "manifest", self._revision_flag)
+
+    @property
+    def _revision_flag(self) -> str:
         deployed = [entry for entry in self.history if entry.status == "deployed"] or self.history
-        return self._read("get", "manifest", f"--revision={deployed[-1].revision}")
+        return f"--revision={deployed[-1].revision}"
 
     def dry_run(self, run: HelmRun, values: UserValues, reuse_flag: str) -> DryRun:
         """Let Helm render the release in the cluster.
@@ -78,10 +95,65 @@ class LiveRelease:
         flags += [reuse_flag] if reuse_flag and run.action == "upgrade" else []
         flags += ["--replace"] if self.history and run.action == "install" else []
         if (key := repr((flags, values))) not in self._dry_runs:
-            output = self._client.render([run.action, run.name], flags, values, self._client.package)
+            try:
+                output = self._client.render([run.action, run.name], flags, values, self._client.package)
+            except HelmError as error:
+                output, has_failed = error.output, True
+            else:
+                has_failed = False
+            if has_failed:  # outside of the handler, so that no traceback has the first error
+                raise self._safe_error(output, run, values, flags)
             self._dry_runs[key] = _decoded(output, DryRun)
             self._client.mask.add_values(self._dry_runs[key].config)
         return self._dry_runs[key]
+
+    def _safe_error(self, output: str, run: HelmRun, values: UserValues, flags: Sequence[str]) -> HelmError:
+        """Return the error of a dry run, which can also hold the release's values and the results of lookups."""
+        client = self._client
+        deployed = self._deployed_values if run.action == "upgrade" else {}
+        if client.mask.unread:
+            reason = client.mask.unread[0]
+        elif deployed is None:
+            reason = "Helm cannot read the values of the release"
+        elif self._may_hold_lookup(output, run, values, deployed):
+            reason = "the chart looks up live objects"
+        else:
+            return client.quoted_error(RENDER_FAILURE, output)
+        if statement := _STATEMENT_OF_NAMES.search(output):
+            error = client.quoted_error(RENDER_FAILURE, statement[0])
+            error.output = output
+            return error
+        shown_flags = (flag for flag in flags if flag != "--output=json")
+        return client.withheld_error(output, reason, [run.action, run.name, client.name, *shown_flags])
+
+    @cached_property
+    def _deployed_values(self) -> Object | None:
+        """The user's values of the revision that an upgrade starts from, if they can be read. They are masked."""
+        command = ("get", "values", self._revision_flag, "--output=json")
+        try:
+            values = _decoded(self._read(*command), Object | None) or {}
+            with_defaults = _decoded(self._read(*command, "--all"), Object | None)  # --reuse-values keeps them too
+        except InputError:
+            return None
+        self._client.mask.add_values(values)
+        self._client.mask.add_defaults(with_defaults)
+        self._deployed_text = json.dumps([values, with_defaults])
+        return dict(values)
+
+    def _may_hold_lookup(self, output: str, run: HelmRun, values: UserValues, deployed: Object) -> bool:
+        """Only Helm sees what a `lookup` finds. An error is free of that if it is the same offline."""
+        client = self._client
+        if not _MENTIONS_LOOKUP.search(client.code + self._deployed_text):
+            return False
+        flag = client.options.reuse_flag
+        if flag != RESET_VALUES and (flag or client.values.is_empty):
+            values = replace(values, files=(ValuesFile("deployed", json.dumps(deployed).encode()), *values.files))
+        flags = [f"--namespace={run.namespace}", *(["--is-upgrade"] if run.action == "upgrade" else [])]
+        try:
+            client.render(["template", run.name], flags, values, client.package)
+        except HelmError as offline_error:
+            return client.message_in(offline_error.output) != client.message_in(output)
+        return True
 
     def manifests(self, run: HelmRun, dry_run: DryRun) -> str:
         """Return the objects of a dry run as `helm template` prints them."""

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping
 from io import BytesIO
 from typing import Any, Final
 
-import yaml
-
 from kschedctl.errors import InputError, Place
-from kschedctl.gitops.documents import Object, get, load, merged
+from kschedctl.gitops.documents import Object, get, merged
+from kschedctl.gitops.yaml_limits import YamlLimitError, check_limits
+from kschedctl.sources.yaml import read_yaml
 
 _MAX_BYTES: Final = 100 * 1024 * 1024
 """Helm's own limit for an unpacked chart."""
@@ -69,12 +69,24 @@ def pack(files: ChartFiles) -> bytes:
     return buffer.getvalue()
 
 
-def mapping_in(content: bytes) -> Object:
-    """Return the mapping in a YAML file, or an empty one. Helm reports a file that is invalid."""
+def read_mapping(content: bytes) -> Object | int:
+    """Return the mapping in a YAML document as Helm reads it, or else the line at which reading fails."""
     try:
-        data = load(content)
-    except (yaml.YAMLError, ValueError, RecursionError):
+        check_limits(content)
+    except YamlLimitError:
+        return 1
+    document = next(read_yaml(content), None)
+    if document is None:
         return {}
+    repeated_lines = {key.line for key in document.repeated_keys}  # Helm takes the last value
+    if len(document.problems) > len(document.repeated_keys):
+        return next((problem.line for problem in document.problems if problem.line not in repeated_lines), 1)
+    return (document.data or {}) if isinstance(document.data, dict | None) else document.line
+
+
+def mapping_in(content: bytes) -> Object:
+    """Return the mapping in a file of a chart, or an empty one. Helm reports a file that is invalid."""
+    data = read_mapping(content)
     return data if isinstance(data, dict) else {}
 
 

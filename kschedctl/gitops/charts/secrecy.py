@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import json
 import os
 import re
 from collections.abc import Iterable, Iterator
@@ -11,11 +10,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from kschedctl.errors import printable_path
 from kschedctl.gitops.charts.values import UserValues
-from kschedctl.gitops.documents import Object
-from kschedctl.objects.go_semantics import quote
+from kschedctl.gitops.documents import SOURCE, Object
+from kschedctl.reports.masking import spellings
 from kschedctl.safe_text import map_strings
-from kschedctl.sources.credentials import MASK, mask_credentials
+from kschedctl.sources.credentials import MASK, is_harmless, mask_credentials
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.untyped_data import scalars_in
 
@@ -34,7 +34,14 @@ _PLAIN_WORD: Final = re.compile(r"[A-Z]?[a-z]{0,11}|\d{0,5}")
 """What the sentences of a report may have by chance."""
 _AMOUNT: Final = re.compile(r"\d{1,4}(\.\d\d?)?([mkMGT]i?|%)")
 _MIN_LENGTH: Final = 4
-_MIN_LINE_LENGTH: Final = 8
+_MIN_PART_LENGTH: Final = 8
+"""From this length, a line or a word of a value is masked on its own in a report."""
+_HELM_WORDS: Final = (
+    "error template templates yaml values chart line helm failed parsing key has no value file "
+    "base64 float64 int32 int64 uint8 x509 v1alpha1 v1beta1 v1beta2 v2beta1 v2beta2 apiversion"
+)
+_DATA_KINDS: Final = ("Secret", "ConfigMap", "CustomResourceDefinition")
+"""Reports quote only their metadata."""
 
 
 def is_scheduling_field(path: FieldPath) -> bool:
@@ -43,28 +50,68 @@ def is_scheduling_field(path: FieldPath) -> bool:
 
 
 class ValueMask:
-    """The values of a release, apart from names and scheduling settings."""
+    """The values of a release, apart from names and scheduling settings.
+
+    Attributes:
+        unread: Why some values are not known, as clauses. No error of Helm may then be quoted.
+    """
 
     def __init__(self, values: UserValues) -> None:
-        self._keyed_texts = set(_texts_of(values))
+        self.unread: list[str] = []
+        self._keyed_texts: set[tuple[FieldPath, str]] = set()
+        self._rendered_texts: set[str] = set()
         self._public: set[str] = set()
+        self._chart_words = _words_in(_HELM_WORDS)
+        self._default_words: set[str] = set()
+        for file in values.files:
+            self.add_values(file.data)
+            if file.unparsed_line:
+                self.unread.append(f"{file.name} cannot be parsed at line {file.unparsed_line}")
+                self._rendered_texts.update(file.text.split())
+        for setting in values.settings:
+            key = setting.key if "=" in setting.text else ()  # the rest of a value that has a comma
+            contents = map(self._content_of, setting.paths) if setting.paths else (setting.value, *setting.items)
+            for content in contents:
+                self.add_values(content, key)
 
-    def add_values(self, data: Any) -> None:
+    def _content_of(self, path: str) -> str:
+        if os.path.isfile(path):
+            with suppress(OSError):
+                return Path(path).read_text("utf-8", "replace").strip()
+        if os.path.exists(path) or "://" in path or path == "-":  # Helm reports a missing file
+            self.unread.append(f"only Helm can read {mask_credentials(printable_path(path))}")
+        return ""
+
+    def add_values(self, data: Any, key: FieldPath = ()) -> None:
         """Hide further values, such as those that an upgrade reuses."""
-        self._keyed_texts.update((path, str(value)) for path, value in scalars_in(data) if not isinstance(value, bool))
+        self._keyed_texts.update((path, text) for path, value in scalars_in(data, key) for text in _printed(value))
+
+    def add_chart_text(self, texts: Iterable[str]) -> None:
+        """Allow the words of a chart's templates and of the names of its files."""
+        self._chart_words.update(*map(_words_in, texts))
 
     def add_defaults(self, data: Any) -> None:
         """Hide the defaults that may be credentials. The others are words and settings that reports need."""
-        self._keyed_texts.update(
-            (path, value) for path, value in scalars_in(data) if isinstance(value, str) and _is_credential(path)
-        )
+        for path, value in scalars_in(data):
+            if isinstance(value, str) and _is_credential(path):
+                self._keyed_texts.add((path, value))
+            else:
+                self._default_words.update(_words_in(" ".join(map(str, (*path, value)))))
 
     def add_manifests(self, objects: Iterable[Object]) -> None:
-        """Allow the values that turn out to be names or scheduling settings."""
+        """Allow the values that turn out to be names or scheduling settings, and doubt all other fields.
+
+        Those can hold what no list of values has: the result of a `lookup`, or a value that a template has recoded.
+        """
         for obj in objects:
-            has_data = obj["kind"] in ("Secret", "ConfigMap", "CustomResourceDefinition")
-            fields = scalars_in({"metadata": obj["metadata"]} if has_data else obj)
-            self._public.update(str(value) for path, value in fields if _is_public(path, str(value)))
+            fields = {"metadata": obj["metadata"]} if obj["kind"] in _DATA_KINDS else obj
+            for path, value in scalars_in(fields):
+                if _is_public(path, str(value)):
+                    self._public.add(str(value))
+                elif isinstance(value, str) and path != (SOURCE,):
+                    self._rendered_texts.add(value)
+                if isinstance(key := path[-1], str) and key != SOURCE and not _VALID_NAME.fullmatch(key):
+                    self._rendered_texts.add(key)
 
     def add_names(self, names: Iterable[str]) -> None:
         """Allow what a report shows in any case, such as the names in the cluster."""
@@ -72,30 +119,45 @@ class ValueMask:
 
     def masked(self, report: T) -> T:
         """Return a report without the hidden values. An ordinary word is masked only where it is quoted."""
-        public = "\n".join(self._public)
-        patterns = {
-            pattern
-            for path, text in self._keyed_texts
-            if len(text) >= _MIN_LENGTH and text not in self._public
-            if _is_credential(path) or not (text in public or _AMOUNT.fullmatch(text))
-            for pattern in _patterns(text, is_credential=_is_credential(path))
-        }
+        strings: dict[str, str] = {}
+        map_strings(report, lambda text: strings.setdefault(text, text))
+        content = "\n".join(strings)
+        patterns = {pattern for form, pattern in self._hidden_forms() if form in content}
         if not patterns:
             return report
         pattern = re.compile("|".join(sorted(patterns, key=lambda each: (-len(each), each))))
         return map_strings(report, lambda text: pattern.sub(MASK, text))
 
-    def masked_error(self, error: str, templates: str = "") -> str:
-        """Mask Helm's error word by word, since a template or a parser may quote a part of a value, or recode it.
+    def _hidden_forms(self) -> Iterator[tuple[str, str]]:
+        """Yield each text that a report must not have, with the pattern that finds it."""
+        public = "\n".join(self._public)
+        known_words = self._chart_words | self._default_words | _words_in(public)
+        rendered = (((), text) for text in self._rendered_texts if not _words_in(text) <= known_words)
+        for path, text in (*self._keyed_texts, *rendered):
+            is_credential = _is_credential(path)
+            if len(text) < _MIN_LENGTH or text in self._public:
+                continue
+            if not is_credential and (_AMOUNT.fullmatch(text) or text in public):
+                continue
+            if _PLAIN_WORD.fullmatch(text):
+                yield text, rf"(?<=[\"'`=]){text}\b|(?<=: ){text}$" + (f"|^{text}$" if is_credential else "")
+                continue
+            lines = (line for line in map(str.strip, text.splitlines()) if path or not _words_in(line) <= known_words)
+            words = (word for word in re.findall(r"\w+", text) if word.lower() not in known_words)
+            parts = (*lines, *(word for word in words if not is_harmless(word)))
+            for form in (*spellings(text), _encoded(text), *(part for part in parts if len(part) >= _MIN_PART_LENGTH)):
+                yield form, ("" if is_credential else r"(?<![^\W_])") + re.escape(form)
 
-        Args:
-            error: What Helm has printed.
-            templates: The text of the chart's templates, whose words are no secrets.
+    def masked_error(self, error: str) -> str:
+        """Mask Helm's error word by word, since a template or a parser may quote a part of a value.
+
+        A template can recode a value in any way, so a word also goes if it reads as neither a word nor a name.
         """
         texts = [text for path, text in self._keyed_texts if not _is_public(path, text)]
-        known = set(re.findall(r"\w+", templates.lower()))
-        words = {word for text in texts for word in re.findall(r"\w+", text.lower())} - known
-        words |= {word for text in texts for word in re.findall(r"\w+", _encoded(text).lower()) if word[3:]}
+        texts += [decoded for text in texts if (decoded := _decoded(text))]
+        words = _words_in(" ".join(texts)) - self._chart_words
+        words |= {word for word in _words_in(" ".join(map(_encoded, texts))) if len(word) >= _MIN_LENGTH}
+        names = self._default_words | _words_in("\n".join(self._public))
         for text in sorted(texts, key=len, reverse=True):
             if len(text) >= _MIN_LENGTH and not _PLAIN_WORD.fullmatch(text):
                 error = error.replace(text, MASK)
@@ -103,26 +165,26 @@ class ValueMask:
 
         def masked_word(match: re.Match[str]) -> str:
             word = match[0].lower()
-            if word in known or re.fullmatch(r"\d{1,3}", word):  # such as a line number
+            if word in self._chart_words or re.fullmatch(r"\d{1,3}", word):  # such as a line number
                 return match[0]
             is_part = len(word) >= _MIN_LENGTH and any(word in other or other in word for other in long_words)
-            return MASK if word in words or is_part else match[0]
+            is_readable = word in names or is_harmless(match[0])
+            return match[0] if is_readable and not (word in words or is_part) else MASK
 
         return mask_credentials(re.sub(r"\w+", masked_word, error))
 
 
-def _texts_of(values: UserValues) -> Iterator[tuple[FieldPath, str]]:
-    for file in values.files:
-        yield from ((path, str(value)) for path, value in scalars_in(file.data) if not isinstance(value, bool))
-        if not file.data:  # a parser's error may quote any of it
-            yield (), re.sub(r"(?m)^[ \t]*#.*", "", file.content.decode(errors="replace")).strip()
-    for setting in values.settings:
-        value = setting.value
-        if setting.flag == "--set-file" and os.path.isfile(value):
-            with suppress(OSError):  # Helm reports it
-                value = Path(value).read_text("utf-8", "replace").strip()
-        key = setting.key if "=" in setting.text else ()  # the rest of a value that has a comma
-        yield from ((path, str(text)) for path, text in scalars_in(value, key) if text not in ("true", "false"))
+def _words_in(text: str) -> set[str]:
+    return set(re.findall(r"\w+", text.lower()))
+
+
+def _printed(value: Any) -> Iterator[str]:
+    """Yield a value as Helm may print it. Go takes the numbers of a file for floats, and shortens the long ones."""
+    if isinstance(value, bool) or value in ("true", "false"):
+        return
+    yield str(value)
+    if isinstance(value, int) and len(digits := str(abs(value))) > 6:
+        yield f"{digits[0]}.{digits[1:].rstrip('0')}".removesuffix(".") + f"e+{len(digits) - 1:02}"
 
 
 def _is_credential(key: FieldPath) -> bool:
@@ -141,14 +203,13 @@ def _is_public(path: FieldPath, text: str) -> bool:
     return bool(is_name and _VALID_NAME.fullmatch(text))
 
 
-def _patterns(text: str, *, is_credential: bool) -> Iterator[str]:
-    if _PLAIN_WORD.fullmatch(text):
-        yield rf"(?<=[\"'`=]){text}\b|(?<=: ){text}$" + (f"|^{text}$" if is_credential else "")
-        return
-    lines = [line for line in map(str.strip, text.splitlines()) if len(line) >= _MIN_LINE_LENGTH]
-    forms = {text, _encoded(text), json.dumps(text)[1:-1], quote(text)[1:-1], text.replace("'", "''"), *lines}
-    yield from map(re.escape, forms) if is_credential else (rf"(?<![^\W_]){re.escape(form)}" for form in forms)
-
-
 def _encoded(text: str) -> str:
     return base64.b64encode(text.encode(errors="replace")).decode()
+
+
+def _decoded(text: str) -> str:
+    """Return the text that a value holds in Base64, if it does."""
+    try:
+        return base64.b64decode(text, validate=True).decode().strip()
+    except ValueError:
+        return ""

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError, printable_path
 from kschedctl.gitops.charts.options import HelmOptions
-from kschedctl.gitops.charts.package import mapping_in
-from kschedctl.gitops.documents import merged, split_documents
+from kschedctl.gitops.charts.package import read_mapping
+from kschedctl.gitops.documents import Object, merged, split_documents
 from kschedctl.sources.content import Input
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.yaml_line_numbers import yaml_line_map
@@ -41,15 +41,32 @@ class ValuesFile(Struct, frozen=True, dict=True):
     content: bytes
 
     @cached_property
+    def text(self) -> str:
+        """Its content, in any encoding that Helm accepts."""
+        is_utf_16 = self.content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return self.content.decode("utf-16" if is_utf_16 else "utf-8-sig", "replace")
+
+    @cached_property
     def _parts(self) -> list[str]:
         """Its documents. Helm 4 merges them."""
-        is_utf_16 = self.content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return split_documents(self.content.decode("utf-16" if is_utf_16 else "utf-8-sig", "replace"))
+        return split_documents(self.text)
+
+    @cached_property
+    def _readings(self) -> list[Object | int]:
+        return [read_mapping(part.encode()) for part in self._parts]
 
     @cached_property
     def _documents(self) -> list[Any]:
         """YAML aliases do not share their data."""
-        return [json.loads(json.dumps(mapping_in(part.encode()), default=str)) for part in self._parts]
+        return [json.loads(json.dumps(data)) if isinstance(data, dict) else {} for data in self._readings]
+
+    @cached_property
+    def unparsed_line(self) -> int | None:
+        """The first line that cannot be parsed. Helm may accept the file, which then has more than `data`."""
+        lines = (
+            self._lines_before(index) + line for index, line in enumerate(self._readings) if isinstance(line, int)
+        )
+        return next(lines, None)
 
     @cached_property
     def data(self) -> Any:
@@ -59,8 +76,7 @@ class ValuesFile(Struct, frozen=True, dict=True):
     def line_of(self, key: FieldPath) -> int:
         """Return the line of a key."""
         index = self._document_of(key)
-        earlier_lines = sum(part.count("\n") for part in self._parts[:index])
-        return earlier_lines + yaml_line_map(self._parts[index].encode()).line_of(key)
+        return self._lines_before(index) + yaml_line_map(self._parts[index].encode()).line_of(key)
 
     def is_shared(self, key: FieldPath) -> bool:
         """Return whether a key may have an anchor or come from an alias, so that its line also sets others."""
@@ -80,6 +96,9 @@ class ValuesFile(Struct, frozen=True, dict=True):
             del reduce(getitem, change.key[:-1], documents[index])[change.key[-1]]
         texts = (json.dumps(document, ensure_ascii=False) for document in documents if document)
         return ValuesFile(self.name, "\n---\n".join(texts).encode())
+
+    def _lines_before(self, index: int) -> int:
+        return sum(part.count("\n") for part in self._parts[:index])
 
     def _document_of(self, key: FieldPath) -> int:
         return max(index for index, document in enumerate(self._documents) if has_key(document, key))
@@ -116,13 +135,18 @@ class Assignment(Struct, frozen=True):
         return _unescaped(text) if self.flag in _LIST_FLAGS else text
 
     @property
-    def paths(self) -> list[str]:
-        """The files that Helm reads for it. `--set-file` also takes a list, as in `key={a,b}`."""
-        if self.flag != "--set-file":
+    def items(self) -> list[str]:
+        """The texts that it sets. `--set`, `--set-string` and `--set-file` also take a list, as in `key={a,b}`."""
+        if self.flag not in _LIST_FLAGS:
             return []
         text = re.split(r"(?<!\\)=", self.text, maxsplit=1)[-1]
         items = _ASSIGNMENT.findall(text[1:].removesuffix("}")) if text.startswith("{") else [text]
         return list(map(_unescaped, items))
+
+    @property
+    def paths(self) -> list[str]:
+        """The files that Helm reads for it."""
+        return self.items if self.flag == "--set-file" else []
 
     def __str__(self) -> str:
         return f"{self.flag} {shlex.quote(self.text)}"
@@ -162,7 +186,7 @@ class UserValues(Struct, frozen=True):
     @property
     def is_empty(self) -> bool:
         """Whether an upgrade would reuse the values of the deployed revision."""
-        return not any(file.data for file in self.files) and not any(
+        return not any(file.data or file.unparsed_line for file in self.files) and not any(
             setting.key or setting.value for setting in self.settings
         )
 
@@ -191,6 +215,8 @@ class UserValues(Struct, frozen=True):
     def file_to_edit(self, key: FieldPath) -> ValuesFile | None:
         """Return the file in which one line changes a key and nothing else. Otherwise, a flag has to."""
         origin = self.origin_of(key)
+        if any(file.unparsed_line for file in self.files):  # it may set the key too
+            return None
         return origin if isinstance(origin, ValuesFile) and not origin.is_shared(key) else None
 
     def with_change(self, change: ValueChange) -> UserValues:

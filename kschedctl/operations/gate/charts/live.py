@@ -57,8 +57,7 @@ class LivePlanner:
             if not (findings or is_refusal(error)):
                 raise
             if not (findings or self._release.lacks_own_crds(run, error)):
-                cause = error.message.partition(": ")[2]
-                findings.append(HELM_REFUSES.finding("Helm's dry run fails", evidence=[f"The error is: {cause}."]))
+                findings.append(_failed_dry_run(error))
             plan = OfflinePlanner(self._target, values).plan_of(self.action)
             return ChartPlan(plan.variants, [*findings, *plan.findings])
         manifests = self._release.manifests(run, dry_run)
@@ -94,3 +93,14 @@ class LivePlanner:
                 next_step="Wait for that operation. If it was interrupted, roll the release back",
                 commands=[shlex.join(["helm", "history", self._target.name, "-n", self._target.namespace])],
             )
+
+
+def _failed_dry_run(error: HelmError) -> Finding:
+    if not error.withheld_because:
+        return HELM_REFUSES.finding("Helm's dry run fails", evidence=[f"The error is: {error.quotation}."])
+    return HELM_REFUSES.finding(
+        "Helm's dry run fails",
+        evidence=[f"Its error may quote a secret and is not shown, because {error.withheld_because}."],
+        next_step="Run the dry run yourself, with any --set flags, and correct what the error names",
+        commands=[error.command],
+    )
