@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,6 +18,7 @@ from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
+from kschedctl.workloads.stateful_set_sync import Replica, Sync, SyncRules, update_stateful_set
 from kschedctl.workloads.stateful_set_update import is_deleted_by_update
 from kschedctl.workloads.workload import uses_on_delete_strategy
 
@@ -114,3 +115,35 @@ def _with_hash_match_label_key(workload: Deployment) -> Deployment:
         for constraint in template.spec.topology_spread_constraints
     )
     return with_pod_spec(workload, replace(template.spec, topology_spread_constraints=constraints))
+
+
+def condemned_to_delete(
+    stateful_set: StatefulSet, condemned: Collection[int], unavailable: Collection[int]
+) -> list[int]:
+    """Return the surplus ordinals that a scale-down deletes without waiting for a pod to become ready."""
+    remaining = set(condemned)
+    while deleted := _sync(stateful_set, remaining, (), unavailable, SyncRules()).condemned:
+        remaining.difference_update(deleted)
+    return sorted(set(condemned) - remaining, reverse=True)
+
+
+def replicas_to_update(
+    stateful_set: StatefulSet, outdated: Collection[int], unavailable: Collection[int], *, has_max_unavailable: bool
+) -> list[int]:
+    """Return the `outdated` ordinals to replace now."""
+    rules = SyncRules(has_max_unavailable, updates_unavailable_first=True)
+    return _sync(stateful_set, (), outdated, unavailable, rules).outdated
+
+
+def _sync(
+    stateful_set: StatefulSet,
+    condemned: Collection[int],
+    outdated: Collection[int],
+    unavailable: Collection[int],
+    rules: SyncRules,
+) -> Sync:
+    pods = {
+        ordinal: Replica(is_available=ordinal not in unavailable, is_outdated=ordinal in outdated)
+        for ordinal in (*desired_ordinals(stateful_set), *condemned)
+    }
+    return update_stateful_set(stateful_set, pods, rules)

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
@@ -29,6 +29,7 @@ from kschedctl.simulation.pvc_binding import sync_unbound_claim
 from kschedctl.simulation.replicas import create_missing_pods, delete_surplus_pods
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.stateful_set_pods import StatefulSetPods
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -172,3 +173,8 @@ def resize(world: ApiState, workload: Workload) -> None:
     """Delete or request pods to match a workload's replica count."""
     delete_surplus_pods(world, workload)
     create_missing_pods(world, workload, None)
+
+
+def condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> list[Pod]:
+    """Return the replicas that a StatefulSet has yet to delete."""
+    return StatefulSetPods(api_state, stateful_set).condemned

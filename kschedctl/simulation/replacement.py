@@ -31,7 +31,7 @@ from kschedctl.workloads.daemon_set import (
     should_run_on,
 )
 from kschedctl.workloads.pod_template import pod_from_template
-from kschedctl.workloads.replacement_pods import is_replaced_after_termination, template_node_name
+from kschedctl.workloads.replacement_pods import is_replaced_after_termination, is_surplus_replica, template_node_name
 from kschedctl.workloads.replica_sets import HASH_LABEL, is_same_template
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.stateful_set_update import update_partition
@@ -53,6 +53,8 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
     pod = deletion.pod
     owner = deletion.pod.metadata.controller
     if owner is None or deletion.replacement is not None or is_static_pod(pod) or is_node_agent(owner):
+        return None
+    if is_surplus_replica(pod, store.find):  # its StatefulSet was scaled down while it terminated
         return None
     if owner.kind == "DaemonSet":
         return _replacement_daemon_pod(store, pod, owner.name) if is_deleted else None

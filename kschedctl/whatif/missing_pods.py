@@ -15,10 +15,10 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
+from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count, workload_key
 from kschedctl.workloads.job import concurrent_pods
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
+from kschedctl.workloads.stateful_set import replicas_among
 
 
 class Shortfall(Struct, frozen=True):
@@ -62,7 +62,7 @@ def ready_and_desired(records: Records, key: WorkloadKey) -> tuple[int, int | No
     workload = records.store.ownership.workload(key)
     desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
     # A simulated pod has no status, so only its missing node shows that it is pending.
-    bound_pods = [pod for pod in records.store.descendant_pods(key) if pod.spec.node_name]
+    bound_pods = [pod for pod in replicas_among(workload, records.store.descendant_pods(key)) if pod.spec.node_name]
     return len(bound_pods) - len(unready_among(records.store, bound_pods)), desired
 
 
@@ -87,7 +87,9 @@ def missing_count(records: Records, controller: Workload) -> int:
     else:
         reported = controller.status.active if isinstance(controller, Job) else controller.status.replicas
     if isinstance(controller, StatefulSet):
-        pods = [pod for pod in pods if pod_ordinal(pod.name) in desired_ordinals(controller)]
+        all_pods = records.store.descendant_pods(workload_key(controller), finished=True)
+        reported -= len(all_pods) - len(replicas_among(controller, all_pods))  # the status counts surplus pods too
+        pods = replicas_among(controller, pods)
     elif not isinstance(controller, DaemonSet):
         pods = [pod for pod in pods if not pod.is_terminating]
     return max(desired - max(len(pods), reported), 0)

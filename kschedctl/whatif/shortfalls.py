@@ -58,6 +58,7 @@ from kschedctl.workloads.stateful_set import (
     expand_stateful_set,
     is_ended_but_not_removed,
     pod_ordinal,
+    replicas_among,
 )
 from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
@@ -103,7 +104,7 @@ def find_shortfalls(
             reason = BlockReason(
                 Stage.CREATE, CONTROLLER_STALLED, None, stall.text, next_step=stall.next_step, wording=wording
             )
-            count = max(desired_count(workload) - len(records.store.pods_of(workload)), 1)
+            count = max(desired_count(workload) - len(replicas_among(workload, records.store.pods_of(workload))), 1)
             shortfalls.append(Shortfall(root_key(records, workload), reason, count, is_certain=stall.is_proven))
         else:
             shortfalls += _controller_shortfalls(records, session, workload, stuck_pods, key_of(workload) == only)
@@ -220,7 +221,8 @@ def _controller_shortfalls(
             yield _recorded(root_key(records, controller), Stage.START, "job-failed", failure, wording)
     elif (rejection := records.kubelet_rejection(controller)) is not None:
         # The latest replacement exists for a moment, so count what is not ready.
-        if (count := desired_count(controller) - sum(map(is_ready, records.store.pods_of(controller)))) > 0:
+        replicas = replicas_among(controller, records.store.pods_of(controller))
+        if (count := desired_count(controller) - sum(map(is_ready, replicas))) > 0:
             status = (rejection.reason, rejection.message)
             reason = BlockReason(Stage.START, BlockCode.KUBELET, None, rejection.text, pod_status=status)
             yield Shortfall(root_key(records, controller), reason, count=count, record=rejection)

@@ -45,6 +45,17 @@ def is_replaced_after_termination(pod: Pod, find_object: ObjectLookup) -> bool:
     return stateful_set is None or pod_ordinal(pod.name) in desired_ordinals(stateful_set)
 
 
+def is_surplus_replica(pod: Pod, find_object: ObjectLookup) -> bool:
+    """Return whether a pod is outside the ordinals of its StatefulSet, which therefore never creates it again."""
+    owner = pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or (ordinal := pod_ordinal(pod.name)) < 0:
+        return False
+    stateful_set = find_object(StatefulSet, owner.name, pod.namespace)
+    if stateful_set is None or stateful_set.spec.replicas is None:  # a handwritten one may omit its size
+        return False
+    return ordinal not in desired_ordinals(stateful_set)
+
+
 def template_node_name(pod: Pod, find_object: ObjectLookup) -> str:
     """Return the `nodeName` in the controller's template, which pins the replacement, or an empty string."""
     template = controller_template_spec(pod, find_object)

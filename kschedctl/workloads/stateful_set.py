@@ -16,7 +16,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.names import template_hash
 from kschedctl.workloads.pod_template import pod_from_template
-from kschedctl.workloads.workload import Expansion, replica_count
+from kschedctl.workloads.workload import Expansion, Workload, replica_count
 
 NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 INDEX_LABEL = "apps.kubernetes.io/pod-index"
@@ -27,6 +27,14 @@ def desired_ordinals(stateful_set: StatefulSet) -> range:
     """Return the ordinals of the desired replicas."""
     start_ordinal = stateful_set.spec.ordinals.start if stateful_set.spec.ordinals else 0
     return range(start_ordinal, start_ordinal + (replica_count(stateful_set) or 0))
+
+
+def replicas_among(workload: Workload | None, pods: Iterable[Pod]) -> list[Pod]:
+    """Return the pods that count toward a workload's replicas. A surplus ordinal never stands in for a missing one."""
+    if not isinstance(workload, StatefulSet):
+        return list(pods)
+    ordinals = desired_ordinals(workload)
+    return [pod for pod in pods if pod_ordinal(pod.name) in ordinals]
 
 
 def creates_in_order(stateful_set: StatefulSet) -> bool:

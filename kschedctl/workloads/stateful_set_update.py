@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set
 from kschedctl.workloads.workload import Expansion, uses_on_delete_strategy
@@ -30,40 +29,6 @@ def is_deleted_by_update(stateful_set: StatefulSet, ordinal: int) -> bool:
     if ordinal not in ordinals:
         return True
     return not uses_on_delete_strategy(stateful_set) and ordinal >= ordinals.start + update_partition(stateful_set)
-
-
-def condemned_to_delete(
-    stateful_set: StatefulSet, condemned: Collection[int], unavailable: Collection[int]
-) -> list[int]:
-    """Return the surplus ordinals that a scale-down deletes without waiting, as upstream processCondemned does."""
-    ordinals = sorted(condemned, reverse=True)
-    if not creates_in_order(stateful_set) or not unavailable:
-        return ordinals
-    if any(ordinal in desired_ordinals(stateful_set) for ordinal in unavailable):
-        return []
-    # An unavailable replica is deleted only if no lower one is unavailable too.
-    return ordinals if len(unavailable) == 1 else [ordinal for ordinal in ordinals if ordinal > max(unavailable)]
-
-
-def replicas_to_update(
-    stateful_set: StatefulSet, outdated: Collection[int], unavailable: Collection[int], *, has_max_unavailable: bool
-) -> list[int]:
-    """Return the `outdated` ordinals to replace now.
-
-    With the MaxUnavailableStatefulSet feature gate, this is upstream updateStatefulSetAfterInvariantEstablished.
-    """
-    ordinals = sorted(outdated, reverse=True)
-    if unavailable and creates_in_order(stateful_set):
-        return []
-    if not has_max_unavailable:
-        return ordinals[:1] if all(ordinal <= ordinals[0] for ordinal in unavailable) else []
-    strategy = stateful_set.spec.update_strategy
-    limit = (strategy and strategy.rolling_update and strategy.rolling_update.max_unavailable) or 1
-    max_unavailable = max(scaled_value(limit, len(desired_ordinals(stateful_set)), round_up=False), 1)
-    return [
-        *(ordinal for ordinal in ordinals if ordinal in unavailable),
-        *[ordinal for ordinal in ordinals if ordinal not in unavailable][: max(max_unavailable - len(unavailable), 0)],
-    ]
 
 
 def replicas_created_by_update(

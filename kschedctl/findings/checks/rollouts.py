@@ -34,6 +34,7 @@ from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
 from kschedctl.workloads.replica_sets import with_changed_template
 from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.stateful_set import replicas_among
 from kschedctl.workloads.workload import user_facing_key
 
 WORKLOAD_UNFINISHED = register(
@@ -235,7 +236,9 @@ def _workloads_short_of_pods(result: SimulationResult) -> Iterator[WorkloadKey]:
     }
     workloads: list[Deployment | StatefulSet] = [*api_state.all(Deployment), *api_state.all(StatefulSet)]
     for workload in workloads:
-        if workload.namespace in namespaces and len(api_state.pods_of(workload)) < (replica_count(workload) or 0):
+        if workload.namespace not in namespaces:
+            continue
+        if len(replicas_among(workload, api_state.pods_of(workload))) < (replica_count(workload) or 0):
             yield workload_key(workload)
 
 

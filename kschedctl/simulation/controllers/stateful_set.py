@@ -1,20 +1,29 @@
-"""The update strategies of a StatefulSet, and its PVCs. `pod_creation` creates its replicas in order."""
+"""The scaling, the update strategies and the PVCs of a StatefulSet. `pod_creation` creates its replicas in order."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
-from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutWait, WorkloadRollout
-from kschedctl.simulation.replicas import create_missing_pods
+from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutResult, RolloutWait, WorkloadRollout
+from kschedctl.simulation.replicas import create_missing_pods, sync_scaled_stateful_set
+from kschedctl.simulation.stateful_set_pods import StatefulSetPods, replica_shutdown_mode, sync_rules
 from kschedctl.simulation.store import Key, Store, pod_key
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.stateful_set_update import condemned_to_delete, replicas_to_update, update_partition
+from kschedctl.workloads.stateful_set import (
+    creates_in_order,
+    desired_ordinals,
+    expand_stateful_set,
+    pod_ordinal,
+)
+from kschedctl.workloads.stateful_set_sync import Sync
+from kschedctl.workloads.stateful_set_update import update_partition
 from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
@@ -86,11 +95,46 @@ def _first_missing_ordinal(store: Store, stateful_set: StatefulSet) -> int | Non
     )
 
 
-class StatefulSetRollout(WorkloadRollout):
-    """Creates missing replicas, deletes surplus ones, and then replaces outdated ones, highest ordinal first.
+class StatefulSetScaleDown:
+    """Deletes the surplus pods of a StatefulSet that has no update to make, as soon as its controller would.
 
-    With the Recreate strategy, it first deletes all outdated replicas.
+    It `is_requested` if the question applies or scales the StatefulSet. Otherwise, its wait fails no question.
     """
+
+    def __init__(self, api_state: ApiState, key: WorkloadKey, *, is_graceful: bool, is_requested: bool) -> None:
+        self._is_requested = is_requested
+        self._api_state = api_state
+        self._key = key
+        self._is_graceful = is_graceful
+
+    def step(self) -> bool:
+        """Run one sync, and return whether it deleted any pod."""
+        api_state = self._api_state
+        stateful_set = api_state.ownership.workload(self._key)
+        if not isinstance(stateful_set, StatefulSet):
+            return False
+        has_ended_pods = bool(StatefulSetPods(api_state, stateful_set).ended)
+        has_deleted = sync_scaled_stateful_set(api_state, stateful_set, is_graceful=self._is_graceful)
+        if has_deleted and has_ended_pods:
+            create_missing_pods(api_state, stateful_set, None)
+        return has_deleted
+
+    def stuck_result(self) -> RolloutResult | None:
+        """Name the pod that keeps it from finishing. A replica that cannot be created has a reason of its own."""
+        stateful_set = self._api_state.ownership.workload(self._key)
+        if not (self._is_requested and isinstance(stateful_set, StatefulSet)):
+            return None
+        pods = StatefulSetPods(self._api_state, stateful_set)
+        if not pods.condemned:
+            return None
+        wait = _wait_of(self._api_state, stateful_set, pods, pods.next_sync())
+        if not wait.text:
+            return None
+        return RolloutResult(self._key, 0, 0, len(pods.condemned), wait.text, awaited_pod=wait.pod)
+
+
+class StatefulSetRollout(WorkloadRollout):
+    """Runs the syncs of a StatefulSet that has pods of an earlier revision, one in each step."""
 
     def __init__(
         self, api_state: ApiState, workload: StatefulSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
@@ -101,34 +145,34 @@ class StatefulSetRollout(WorkloadRollout):
         self._new_pod_by_ordinal = {pod_ordinal(pod.name): pod for pod in new_pods}
         api_state.outdated_pods.update(map(pod_key, self._outdated_pods(self._old_pods())))
 
+    @property
+    def is_scaling_down(self) -> bool:
+        """Whether it has surplus pods left to delete."""
+        return bool(StatefulSetPods(self._api_state, self._workload).condemned)
+
     def step(self) -> bool:
-        """Follow upstream updateStatefulSet."""
-        workload = self._workload
+        """Delete the pods that one sync does, and request the replicas that are then missing."""
         old_pods = self._old_pods()
-        outdated_pods = {pod_ordinal(pod.name): pod for pod in self._outdated_pods(old_pods)}
-        if outdated_pods and workload.spec.update_strategy and workload.spec.update_strategy.type == "Recreate":
-            self._delete_pods(outdated_pods.values())
-            return True
-        if missing_ordinals := sorted(self._new_pod_by_ordinal.keys() - {pod_ordinal(pod.name) for pod in old_pods}):
-            self._step_count += len(missing_ordinals)
-            self._create_pods([self._new_pod_by_ordinal.pop(ordinal) for ordinal in missing_ordinals])
-            return True
-        if not outdated_pods or (creates_in_order(workload) and self._stuck_pods):
-            return False
-        unready_pods = [*self._split_by_readiness(old_pods)[0], *self._unready_updated_pods()]
-        unavailable = {
-            pod_ordinal(pod.name)
-            for pod in (*unready_pods, *(tracked_pod.pod for tracked_pod in self._unscheduled_pods()))
-        }
-        if condemned := [ordinal for ordinal in outdated_pods if ordinal not in self._desired_ordinals]:
-            ordinals = condemned_to_delete(workload, condemned, unavailable)
-        else:
-            has_gate = self._api_state.is_gate_enabled("MaxUnavailableStatefulSet")
-            ordinals = replicas_to_update(workload, outdated_pods.keys(), unavailable, has_max_unavailable=has_gate)
-        self._delete_pods([outdated_pods[ordinal] for ordinal in ordinals])
-        self._create_pods(filter(None, [self._new_pod_by_ordinal.pop(ordinal, None) for ordinal in sorted(ordinals)]))
-        self._step_count += bool(ordinals)
-        return bool(ordinals)
+        pods = StatefulSetPods(self._api_state, self._workload)
+        sync = self._next_sync(pods, old_pods)
+        deleted = {*sync.condemned, *sync.outdated}
+        deleted.update(pod_ordinal(pod.name) for pod in pods.condemned if not pods.exists(pod))
+        kept_pods = (*old_pods, *(pods.ended if pods.defers_ended else ()))
+        kept = {pod_ordinal(pod.name) for pod in kept_pods} - deleted
+        missing = sorted(self._new_pod_by_ordinal.keys() - kept) if sync.creates_pods else []
+        for pod in pods.with_ordinals([*deleted, *sync.ended, *missing]):
+            if pod.is_terminal and not pod.is_terminating:
+                self._api_state.finish_pod(pod)
+        self._delete_pods(pod for pod in pods.with_ordinals(deleted) if not pod.is_terminal)
+        self._create_pods([self._new_pod_by_ordinal.pop(ordinal) for ordinal in missing])
+        self._step_count += len(set(missing) - deleted) + bool(deleted and sync.creates_pods)
+        return bool(deleted or missing or sync.ended)
+
+    def _next_sync(self, pods: StatefulSetPods, old_pods: Sequence[Pod]) -> Sync:
+        terminating_pods = (pod for pod in pods.pods if pod.is_terminating)
+        outdated = {pod_ordinal(pod.name) for pod in (*self._outdated_pods(old_pods), *terminating_pods)}
+        available_names = {pod.name for pod in self._split_by_readiness(pods.pods)[1]}
+        return pods.next_sync(outdated, lambda pod: pod.name in available_names)
 
     def _outdated_pods(self, old_pods: Sequence[Pod]) -> list[Pod]:
         return [
@@ -137,14 +181,18 @@ class StatefulSetRollout(WorkloadRollout):
             if (ordinal := pod_ordinal(pod.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
         ]
 
+    def _shutdown_mode(self, pod: Pod) -> ShutdownMode:
+        return replica_shutdown_mode(self._api_state, pod)
+
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
-        if not self._outdated_pods(old_pods):
+        pods = StatefulSetPods(self._api_state, self._workload)
+        if not (self._new_pod_by_ordinal or pods.condemned):
             return RolloutWait()
-        if not (unready_pods := self._split_by_readiness(old_pods)[0]):
-            return super()._blocking_reason(old_pods)
-        effect = "OrderedReady waits for it" if creates_in_order(self._workload) else "it counts toward maxUnavailable"
-        awaited = min(unready_pods, key=lambda pod: pod_ordinal(pod.name))
-        return RolloutWait(f"pod {awaited.full_name} is not ready, and {effect}", awaited)
+        sync = self._next_sync(pods, old_pods)
+        wait = _wait_of(self._api_state, self._workload, pods, sync)
+        if wait.text or sync.awaited is None:
+            return wait
+        return RolloutWait(f"pod {self._workload.full_name}-{sync.awaited} cannot be created")
 
     def _kept_reason(self) -> str:
         return (
@@ -152,3 +200,22 @@ class StatefulSetRollout(WorkloadRollout):
             if uses_on_delete_strategy(self._workload)
             else f"below partition {update_partition(self._workload)}"
         )
+
+
+def _wait_of(api_state: ApiState, stateful_set: StatefulSet, pods: StatefulSetPods, sync: Sync) -> RolloutWait:
+    """Describe the existing pod at which a sync stops."""
+    pod = next(filter(pods.exists, pods.with_ordinals([] if sync.awaited is None else [sync.awaited])), None)
+    if pod is None:
+        return RolloutWait()
+    if pod.is_terminating:
+        node = api_state.find(Node, pod.spec.node_name)
+        place = f" on unreachable node {node.name}" if node and is_unreachable(node) else ""
+        return RolloutWait(f"pod {pod.full_name} is stuck terminating{place}", pod)
+    if creates_in_order(stateful_set):
+        effect = "OrderedReady waits for it"
+    elif sync_rules(api_state).has_max_unavailable:
+        effect = "it counts toward maxUnavailable"
+    else:
+        effect = "the update waits for it"
+    state = f"is in phase {pod.status.phase}" if pod.is_terminal else "is not ready"
+    return RolloutWait(f"pod {pod.full_name} {state}, and {effect}", pod)

@@ -17,12 +17,13 @@ from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout, delete
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.controllers.rollout import RecreateRollout, RolloutResult, WorkloadRollout
 from kschedctl.simulation.controllers.staged_rollout import start_staged_rollout
-from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout
+from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout, StatefulSetScaleDown
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import scale_proportionally
-from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
+from kschedctl.simulation.replicas import create_expansion, create_missing_pods, delete_surplus_pods
 from kschedctl.simulation.run_state import AppliedWorkload
+from kschedctl.simulation.stateful_set_pods import StatefulSetPods
 from kschedctl.simulation.store import pod_key
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
 from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
@@ -44,7 +45,7 @@ class WorkloadController(Controller):
     def __init__(self) -> None:
         self.rollouts: list[WorkloadRollout] = []
         self._ended_rollouts: list[RolloutResult] = []
-        self._shrinking_sets: dict[WorkloadKey, None] = {}
+        self._scale_downs: dict[WorkloadKey, StatefulSetScaleDown] = {}
         self._outdated_instances: list[Workload] = []
         self._round = 0
 
@@ -57,18 +58,23 @@ class WorkloadController(Controller):
         earlier_rollout_count = len(self.rollouts)
         for key in scaled_workloads:
             if key not in applied_workloads and (workload := api_state.ownership.workload(key)) is not None:
-                self._finish_scaling(api_state, workload)
+                self._finish_scaling(api_state, workload, None)
         for key, applied_workload in applied_workloads.items():
             if (workload := api_state.ownership.workload(key)) is not None:
                 self._sync_applied_workload(api_state, workload, applied_workload)
         for rollout in self.rollouts[earlier_rollout_count:]:
             rollout.step()
+        for scale_down in self._scale_downs.values():
+            scale_down.step()
+
+    def continue_scale_downs(self, api_state: ApiState) -> bool:
+        """Run the next sync of each StatefulSet that has surplus pods, and return whether any acted."""
+        rollouts = (rollout for rollout in self.rollouts if isinstance(rollout, StatefulSetRollout))
+        acted_count = sum(rollout.on_idle(api_state) for rollout in rollouts if rollout.is_scaling_down)
+        return acted_count + sum(scale_down.step() for scale_down in self._scale_downs.values()) > 0
 
     def on_idle(self, api_state: ApiState) -> bool:
-        """Advance every rollout by one step, and retry the StatefulSets whose scale-down had to wait."""
-        removed_count = len(api_state.removed_pods)
-        for key in list(self._shrinking_sets):
-            self._retry_scale_down(api_state, key)
+        """Advance every rollout by one step."""
         # Apps start at different speeds. In a seeded order, each rollout sits out some rounds unless all would.
         self._round += 1
         due_rollouts: tuple[list[WorkloadRollout], list[WorkloadRollout]] = ([], [])
@@ -76,8 +82,7 @@ class WorkloadController(Controller):
             sits_out = len(self.rollouts) > 1 and api_state.order.rank(*rollout.key, self._round) % 2
             due_rollouts[sits_out].append(rollout)
         has_advanced = any(sum(rollout.on_idle(api_state) for rollout in rollouts) for rollouts in due_rollouts)
-        has_advanced |= self._restart_next_instance(api_state)
-        return has_advanced or len(api_state.removed_pods) > removed_count
+        return self._restart_next_instance(api_state) or has_advanced
 
     def _restart_next_instance(self, api_state: ApiState) -> bool:
         """Replace one pod of an operator that restarts them in turn, and that waits while a peer has no node."""
@@ -94,12 +99,13 @@ class WorkloadController(Controller):
 
     def end_rollouts(self) -> None:
         """Make the results so far final. The changes that have waited for a rollout can neither help nor harm it."""
-        self._ended_rollouts = self.results()
+        self._ended_rollouts += (rollout.result() for rollout in self.rollouts)
         self.rollouts = []
 
     def results(self) -> list[RolloutResult]:
-        """Return the result of every rollout."""
-        return [*self._ended_rollouts, *(rollout.result() for rollout in self.rollouts)]
+        """Return the result of every rollout, and of every scale-down that is stuck."""
+        stuck_scale_downs = filter(None, (scale_down.stuck_result() for scale_down in self._scale_downs.values()))
+        return [*self._ended_rollouts, *(rollout.result() for rollout in self.rollouts), *stuck_scale_downs]
 
     def fast_rollouts(self, api_state: ApiState) -> list[WorkloadRollout]:
         """Return the rollouts whose new pods are ready before their old ones are gone. Seed 0 has none."""
@@ -109,20 +115,14 @@ class WorkloadController(Controller):
             if isinstance(rollout, DeploymentRollout) and api_state.order.rank("starts fast", *rollout.key) % 2
         ]
 
-    def _finish_scaling(self, api_state: ApiState, workload: Workload) -> None:
+    def _finish_scaling(self, api_state: ApiState, workload: Workload, applied: AppliedWorkload | None) -> None:
         create_missing_pods(api_state, workload, _max_pods(api_state, workload))
-        if isinstance(workload, StatefulSet) and condemned_pods(api_state, workload):
-            self._shrinking_sets[workload_key(workload)] = None
-
-    def _retry_scale_down(self, api_state: ApiState, key: WorkloadKey) -> None:
-        note = f"{key}: not scaled down, as OrderedReady waits for a replica that is not ready"
-        api_state.notes[:] = [other_note for other_note in api_state.notes if other_note != note]
-        if isinstance(workload := api_state.ownership.workload(key), StatefulSet):
-            delete_surplus_pods(api_state, workload)
-            if condemned_pods(api_state, workload):
-                api_state.notes.append(note)
-                return
-        del self._shrinking_sets[key]
+        if isinstance(workload, StatefulSet) and StatefulSetPods(api_state, workload).condemned:
+            key = workload_key(workload)
+            is_resumed = applied is not None and applied.template is None and not applied.scaled
+            self._scale_downs[key] = StatefulSetScaleDown(
+                api_state, key, is_graceful=applied is not None, is_requested=not is_resumed
+            )
 
     def _sync_applied_workload(
         self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
@@ -155,7 +155,7 @@ class WorkloadController(Controller):
                 and scale_proportionally(api_state, workload, applied_workload.before, applied_workload.template)
             ):
                 delete_surplus_pods(api_state, workload, is_graceful=True)
-                self._finish_scaling(api_state, workload)
+                self._finish_scaling(api_state, workload, applied_workload)
             return
         if isinstance(workload, CronJob) and applied_workload.rollout is RolloutMode.ROLLING:
             runs = (pod for pod in api_state.pods_of(workload) if not pod.is_terminating)
@@ -167,6 +167,7 @@ class WorkloadController(Controller):
             api_state, workload, Expansion((), expansion.others, expansion.counted) if old_pods else expansion
         )
         if old_pods:
+            self._scale_downs.pop(workload_key(workload), None)  # the rollout takes it over
             new_pods, updated_pods = remaining_rollout(workload, api_state.pods_of(workload), old_pods, expansion.pods)
             self.rollouts.append(_new_rollout(api_state, workload, new_pods, updated_pods, applied_workload.before))
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import Job
+from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.loss import ChangeLoss, LossKind, at_the_cost_of, loss_sentences
 from kschedctl.objects.meta import TopLevel
@@ -26,6 +26,7 @@ from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.losses import lost_claims, lost_work, outages
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stateful_set_pods import StatefulSetPods
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
@@ -77,6 +78,10 @@ def losses_of_changes(
     controller.reconcile(state)
     while any(rollout.step() for rollout in controller.rollouts):
         pass
+    for stateful_set in state.all(StatefulSet):  # a scale-down that has to wait still ends with these pods deleted
+        if stateful_set is not state.loaded.find(StatefulSet, stateful_set.name, stateful_set.namespace):
+            for pod in StatefulSetPods(state, stateful_set).condemned:
+                state.remove(pod)
     replaced_later = (pod for rollout in controller.rollouts for pod in rollout.remaining_pods)
     stopped = state.stopped_pods
     return frozenset(

@@ -23,6 +23,7 @@ from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import is_same_template, replica_set_error
 from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.stateful_set import replicas_among
 from kschedctl.workloads.workload import is_status_outdated, uses_on_delete_strategy
 
 if TYPE_CHECKING:
@@ -90,7 +91,8 @@ class WorkloadProgress:
         is_unseen = bool(pods) and self._has_unseen_template(workload, all_pods)
         replica_sets = self._store.replica_sets_of(workload)
         old_pods = pods if is_unseen else outdated_pods(workload, replica_sets, lambda _: all_pods)
-        if not (old_pods or len(pods) != desired_count(workload)) or not self._has_all_pods(workload.namespace):
+        is_scaled = len(pods) == len(replicas_among(workload, pods)) == desired_count(workload)
+        if (is_scaled and not old_pods) or not self._has_all_pods(workload.namespace):
             return None
         is_recent = is_unobserved(workload) or not self._records.time.is_known or self._has_just_moved(workload)
         if not (is_recent or self._is_idle_for_no_reason(workload, all_pods)):
@@ -141,7 +143,7 @@ class WorkloadProgress:
         controllers = (workload, *self._store.replica_sets_of(workload))
         if any(map(self._records.refusal, controllers)):
             return False
-        lacks_pods = len(pods) < desired_count(workload)
+        lacks_pods = len(replicas_among(workload, pods)) < desired_count(workload)
         return not (lacks_pods and model_refusal(self._records, self._session, workload))
 
     def _is_recorded_as_stuck(self, workload: _Controller) -> bool:

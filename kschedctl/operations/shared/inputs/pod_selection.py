@@ -65,6 +65,7 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.stateful_set import replicas_among
 
 if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
@@ -421,7 +422,7 @@ def _pod_after_refusal(cluster: Cluster, workload: Workload) -> Pod | None:
     after = cluster.records.store
     if outdated_pods(workload, after.replica_sets_of(workload), after.pods_of):
         return None  # a stuck rollout can have all its replicas too
-    pods = after.pods_of(workload)
+    pods = replicas_among(workload, after.pods_of(workload))
     new_pods = [pod for pod in pods if before.store.pod((pod.namespace, pod.name)) is None]
     if not new_pods or len(pods) < (replica_count(workload) or 0):
         return None

@@ -169,6 +169,7 @@ VERSION: Final = V1_36.successor(
     any_anti_term_wakes=True,
     gated_pods_are_nominated=True,
     deleted_claims_wake=True,
+    stateful_set_updates_unavailable_first=True,
     admission=replace(
         V1_36.facts.admission,
         owner_errors_have_index=True,
