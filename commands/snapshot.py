@@ -329,17 +329,19 @@ def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> N
         UsageError: A directory cannot be written to stdout.
     """
     from kschedctl.sources import list_writer, snapshot_writer
+    from kschedctl.sources.pod_metrics import as_pod_metrics
 
     to_stdout = output == "-"
+    objects = [] if target is ConversionTarget.SNAPSHOT else [*snapshot.objects, *as_pod_metrics(snapshot.usage)]
     match target:
         case ConversionTarget.DIRECTORY if to_stdout:
             raise UsageError("a directory cannot be written to stdout", hint="Name it with -o DIR.")
         case ConversionTarget.DIRECTORY:
-            list_writer.save_directory(snapshot.objects, output, snapshot.header)
+            list_writer.save_directory(objects, output, snapshot.header)
         case ConversionTarget.LIST if to_stdout:
-            list_writer.write_list(snapshot.objects, sys.stdout.buffer, snapshot.header)
+            list_writer.write_list(objects, sys.stdout.buffer, snapshot.header)
         case ConversionTarget.LIST:
-            list_writer.save_list(snapshot.objects, output, snapshot.header)
+            list_writer.save_list(objects, output, snapshot.header)
         case ConversionTarget.SNAPSHOT if to_stdout:
             snapshot_writer.write_snapshot(snapshot, sys.stdout.buffer)
         case ConversionTarget.SNAPSHOT:

@@ -25,4 +25,6 @@ def read_cluster(
     objects = list(snapshot.objects)
     origin = DocumentOrigin(0, DocumentPosition(str(connection), None, lambda path: None))
     provenance = Provenance([origin], [()] * len(objects))
-    return LoadedObjects(objects, Counter(), provenance, (snapshot.header,), full_objects=snapshot.full_objects)
+    return LoadedObjects(
+        objects, Counter(), provenance, (snapshot.header,), full_objects=snapshot.full_objects, usage=snapshot.usage
+    )

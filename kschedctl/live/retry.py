@@ -116,10 +116,10 @@ class RetryingReader:
             self._wait(wait_seconds, path, failure_reason, start_time + budget)
             backoff = min(2 * backoff, _MAX_BACKOFF)
 
-    def try_once(self, path: str) -> bytes:
+    def try_once(self, path: str, max_seconds: float = inf) -> bytes:
         """Return the body of a successful response, or nothing if the request fails or the time is up."""
         try:
-            response = self._get_once(path, {})
+            response = self._get_once(path, {}, max_seconds)
         except (ClusterError, IncompleteResponse):
             return b""
         return response.body if response.status == 200 else b""
@@ -132,9 +132,9 @@ class RetryingReader:
         max_seconds = _OPTIONAL_THROTTLED_SECONDS if is_throttled else _OPTIONAL_RETRY_SECONDS
         return min(max_seconds, (self._deadline - start_time) / 2)
 
-    def _get_once(self, path: str, query: Mapping[str, str]) -> Response:
+    def _get_once(self, path: str, query: Mapping[str, str], max_seconds: float = inf) -> Response:
         try:
-            response = self.connection.get(path, query, self._request_timeout(path))
+            response = self.connection.get(path, query, min(self._request_timeout(path), max_seconds))
         except NoConnection as error:
             if self._has_connected:
                 raise

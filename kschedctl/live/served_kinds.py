@@ -6,10 +6,13 @@ Aggregated discovery answers in two requests. A server or gateway without it is 
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 
 from kschedctl.live.decoders import DECODE_ERRORS, DISCOVERY_DECODER, RESOURCES_DECODER, Discovery
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
+from kschedctl.live.usage import METRICS_WAIT_SECONDS
+from kschedctl.objects.usage import METRICS_VERSIONS
 from kschedctl.sources.snapshot import ServedKinds
 
 
@@ -51,7 +54,8 @@ def _aggregated_kinds(discovery: Discovery) -> ServedKinds:
 
 def _kinds_of_version(reader: RetryingReader, api_version: str) -> tuple[str, ...] | None:
     """Ask only once, because an extension server that is down, often metrics-server, must not delay every read."""
-    body = reader.try_once(f"/{'apis' if '/' in api_version else 'api'}/{api_version}")
+    max_seconds = METRICS_WAIT_SECONDS if api_version in METRICS_VERSIONS else inf
+    body = reader.try_once(f"/{'apis' if '/' in api_version else 'api'}/{api_version}", max_seconds)
     try:
         resources = RESOURCES_DECODER.decode(body).resources
     except DECODE_ERRORS:

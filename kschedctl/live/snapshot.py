@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
-from msgspec import Struct
+from msgspec import Raw, Struct
 
 from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
 from kschedctl.live.by_name import get_config_maps, get_leases
 from kschedctl.live.connection import Connection
+from kschedctl.live.decoders import Discovery
 from kschedctl.live.discovery import (
     api_groups,
     discover_definitions,
@@ -28,6 +29,7 @@ from kschedctl.live.parallel import run_all
 from kschedctl.live.policy_inputs import PolicyInputs
 from kschedctl.live.retry import RetryingReader
 from kschedctl.live.served_kinds import served_groups, served_kinds
+from kschedctl.live.usage import MetricsRequest, served_metrics_version
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace
@@ -52,6 +54,7 @@ from kschedctl.sources import missing_kinds
 from kschedctl.sources.completeness import partial_note
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.evidence import custom_owner_types, without_irrelevant_events
+from kschedctl.sources.pod_metrics import SampleCollector
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 _REQUIRED_KINDS = (Node, Pod)
@@ -99,9 +102,15 @@ def take_snapshot(
     observer = _LockedObserver(observer)
     reader = RetryingReader(connection, options.timeout, observer=observer)
     policy_inputs = PolicyInputs()
+    usage = SampleCollector()
+
+    def on_source(obj: TopLevel, raw_json: Raw) -> None:
+        policy_inputs.add(obj, raw_json)
+        if isinstance(obj, Pod):
+            usage.note_restarts(obj, raw_json)
 
     def list_one(kind: Kind) -> tuple[Kind, Listing | MissingKind]:
-        _, listing = _list_or_record_missing(reader, kind, options, observer, policy_inputs.add)
+        _, listing = _list_or_record_missing(reader, kind, options, observer, on_source)
         if kind.type is ValidatingAdmissionPolicy and not (isinstance(listing, Listing) and listing.objects):
             policy_inputs.discard()
         return kind, listing
@@ -112,6 +121,7 @@ def take_snapshot(
         groups = api_groups(reader)
         if group_names := served_groups(groups):
             kinds = [kind for kind in kinds if not kind.is_add_on or kind.group in group_names]
+        metrics_request = _request_metrics(connection, groups, options)
         list_jobs = [partial(list_one, kind) for kind in kinds]
         list_results = run_all(list_jobs, options.workers, reader.stop)
         listings = {kind.type: listing for kind, listing in list_results if isinstance(listing, Listing)}
@@ -169,7 +179,19 @@ def take_snapshot(
     _warn_of_failures(header.missing, observer)
     objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
     full_objects = policy_inputs.with_parameters(reader, objects)
-    return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects, full_objects)
+    if metrics_request is not None:
+        metrics_request.add_to(usage, observer)
+    objects = without_irrelevant_events(objects) if Pod in listings else objects
+    return Snapshot(header, objects, full_objects, usage.samples().limited_to(objects))
+
+
+def _request_metrics(connection: Connection, groups: Discovery, options: TakeOptions) -> MetricsRequest | None:
+    """Start to list the usage of the same pods that are listed, if the cluster has a metrics API."""
+    api_version = served_metrics_version(groups)
+    if api_version is None or Pod in options.given:
+        return None
+    namespaces = [options.namespace] if options.only_namespace else list(dict.fromkeys(["", options.namespace]))
+    return MetricsRequest(connection, api_version, namespaces)
 
 
 def _check_namespace(namespace: str, listings: dict[type[TopLevel], Listing]) -> None:

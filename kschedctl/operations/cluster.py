@@ -30,6 +30,7 @@ from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
 from kschedctl.products.platforms import UNDETECTED
@@ -125,6 +126,7 @@ class Cluster(Struct, frozen=True, dict=True):
         is_at_rest: Whether what was under way in the input has already finished in `objects`.
         is_handwritten: Whether the input shows no trace of a real cluster.
         documents: The objects as they are written, if it `is_handwritten`.
+        samples: What the pods of the input use, according to the metrics API.
     """
 
     objects: Sequence[TopLevel]
@@ -167,6 +169,7 @@ class Cluster(Struct, frozen=True, dict=True):
     is_at_rest: bool = False
     is_handwritten: bool = False
     documents: Mapping[WorkloadKey, ManifestDocument] = {}
+    samples: UsageSamples = NO_SAMPLES
 
     @classmethod
     def load(
@@ -250,6 +253,7 @@ class Cluster(Struct, frozen=True, dict=True):
             custom_resources=loaded.skipped_objects,
             is_handwritten=is_handwritten,
             documents={key_of(obj): document for obj, document in loaded.handwritten} if is_handwritten else {},
+            samples=loaded.usage,
         )
         if as_written:
             return cluster
@@ -287,6 +291,7 @@ class Cluster(Struct, frozen=True, dict=True):
             mutator=self.mutator,
             autoscaling=self.autoscaling,
             admission_inputs=self.admission_inputs,
+            samples=self.samples,
         )
 
     @cached_property

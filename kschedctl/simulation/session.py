@@ -26,6 +26,7 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import ResizeRules
+from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.objects.well_known import REGION, ZONE
 from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.scheduler.cache.build import build_cluster
@@ -65,6 +66,7 @@ class Session:
         mutator: Predicts webhooks and platform admission. If None, new pods get only built-in admission.
         autoscaling: Whether and how node autoscalers act. By default, they do not.
         admission_inputs: What admission knows beyond `objects`. By default, they are the whole cluster.
+        samples: What the pods of the input use. Only checks, causes and advice may read them.
 
     Attributes:
         objects: The objects as loaded.
@@ -90,8 +92,10 @@ class Session:
         mutator: PodMutator | None = None,
         autoscaling: AutoscalingSettings | None = None,
         admission_inputs: AdmissionInputs | None = None,
+        samples: UsageSamples = NO_SAMPLES,
     ) -> None:
         self.objects = objects
+        self.samples = samples
         self.mutator = mutator
         self.autoscaling = autoscaling or AutoscalingSettings(LoadedCluster(objects))
         gates = configuration.gates
@@ -157,6 +161,7 @@ class Session:
             mutator=self.mutator,
             autoscaling=self.autoscaling,
             admission_inputs=self.admission_inputs,
+            samples=self.samples,
         )
 
     def with_admission_inputs(self, inputs: AdmissionInputs) -> Session:

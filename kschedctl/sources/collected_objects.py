@@ -18,6 +18,7 @@ from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_metadata import ListRecords
 from kschedctl.sources.object_names import NamesByNamespace
+from kschedctl.sources.pod_metrics import SampleCollector
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import DocumentOrigin, ManifestDocument, Provenance, SkippedObject
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
@@ -64,6 +65,7 @@ class CollectedObjects(Struct):
     ignored: Counter[str] = field(default_factory=Counter)
     """Counts of whatever else was left out and has no say, by description."""
     names: NamesByNamespace = field(default_factory=NamesByNamespace)
+    usage: SampleCollector = field(default_factory=SampleCollector)
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
     _checked_object_count: int = 0
 

@@ -14,6 +14,7 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
+from kschedctl.objects.usage import PodMetrics
 from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, remove_atomic, replace_together, write_lines
 from kschedctl.sources.content import Input
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header, RecordedOrigin
@@ -69,6 +70,7 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
 def directory_files(directory: str) -> dict[type[TopLevel], str]:
     """Return the file that `save_directory` writes for each kind."""
     stems = {kind.type: kind.plural if find_kind(kind.plural) is kind else kind.resource for kind in STORED_KINDS}
+    stems[PodMetrics] = "podmetrics"
     return {type_: str(Path(directory, f"{stem}.json")) for type_, stem in stems.items()}
 
 

@@ -14,6 +14,7 @@ from kschedctl.errors import Place
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources.completeness import CLUSTER_FIELD_UNKNOWN, proven_priority_classes
 from kschedctl.sources.content import paused_gc
@@ -56,6 +57,8 @@ class LoadedObjects(Struct, frozen=True, dict=True):
     """What the cluster's admission policies read, if it has any and is not a snapshot."""
     handwritten: tuple[tuple[TopLevel, ManifestDocument], ...] = ()
     """The handwritten cluster objects, each with its source."""
+    usage: UsageSamples = NO_SAMPLES
+    """What the pods of a cluster use."""
 
     @cached_property
     def headers(self) -> tuple[SnapshotHeader, ...]:
@@ -169,6 +172,7 @@ def load(
         tuple(collector.documents),
         loader.full_objects(),
         tuple(collector.handwritten),
+        collector.usage.samples(),
     )
 
 
@@ -191,6 +195,7 @@ def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> 
         (*first_loaded.other_headers, *second_loaded.other_headers),
         full_objects=sum(full_objects[1:], full_objects[0]) if full_objects else None,
         handwritten=(*first_loaded.handwritten, *second_loaded.handwritten),
+        usage=first_loaded.usage + second_loaded.usage,
     )
 
 

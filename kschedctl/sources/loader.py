@@ -226,6 +226,7 @@ class Loader:
         collector = self.collector
         first_object_index = len(collector.objects)
         first_page = len(collector.lists.pages)
+        sample_count = collector.usage.count
         try:
             parsed_input, cleaned = self._parse(source)
         except InputError as error:
@@ -250,7 +251,10 @@ class Loader:
             self._set_release_namespaces(first_object_index, cleaned.releases)
         if self._is_cluster:
             if reduced_count == len(collector.snapshots) + collector.lists.reduced_count:
-                self._unreduced_inputs.append(Input.from_bytes(source.name, cleaned.content) if cleaned else source)
+                has_only_samples = collector.usage.count > sample_count and not collector.objects[first_object_index:]
+                if not has_only_samples:
+                    unreduced = Input.from_bytes(source.name, cleaned.content) if cleaned else source
+                    self._unreduced_inputs.append(unreduced)
             else:
                 header = next(iter(collector.snapshots[snapshot_count:]), collector.lists.latest_header)
                 if header and header.taken_by != f"kschedctl {__version__}":

@@ -12,6 +12,7 @@ from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CON
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, STORED_KINDS, Kind
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
+from kschedctl.objects.usage import METRICS_GROUP
 from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
@@ -110,6 +111,7 @@ def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
 def cluster_role() -> dict[str, Any]:
     """Return the minimal ClusterRole for reading a whole cluster."""
     resources_by_api_group = group_pairs((kind.group, kind.plural) for kind in (*KINDS, EVENTS))
+    resources_by_api_group[METRICS_GROUP] = ["pods"]
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Any
 
@@ -23,6 +24,7 @@ from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
+from kschedctl.objects.usage import METRICS_VERSIONS
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.generated_secrets import secret_generator
@@ -30,6 +32,7 @@ from kschedctl.products.operator_behavior import OTHER_OPERATOR_GROUPS, operator
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, evidence_note, malformed_note
 from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map, with_autoscaler_command
 from kschedctl.sources.collected_objects import CollectedObjects
+from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
 from kschedctl.sources.document import JsonPart
@@ -40,11 +43,12 @@ from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_fro
 from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, UNTYPED_ITEMS_HINT, is_misplaced, missing_kind_hint
 from kschedctl.sources.object_names import NAMED_TYPES
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
+from kschedctl.sources.pod_metrics import POD_METRICS_TYPES
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.quantities import quantity_message
 from kschedctl.sources.shared_parts import SharedParts, SharedSpecs
-from kschedctl.sources.snapshot import is_snapshot
+from kschedctl.sources.snapshot import Note, is_snapshot
 from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode, describe
 
@@ -55,6 +59,8 @@ _MAX_LIST_DEPTH = 8
 _MAX_DIGESTED_PODS = 200
 """Digesting a bare pod takes several times as long as decoding it. Releases have few of them."""
 _KIND_NAME = re.compile(r"[-A-Za-z0-9]+")
+_SAMPLE = TopLevel()
+"""Stands in a List for a PodMetrics that is already collected."""
 
 _ITEMS_PER_RELEASE = 4096
 """The number of List items decoded between releases of mapped memory."""
@@ -97,13 +103,23 @@ class ObjectCollector(CollectedObjects):
         if self.check_fields:
             return raw_object
         obj = item_from_json(raw_object, None) if raw_object.__class__ is msgspec.Raw else item_from_data(raw_object)
-        return raw_object if obj is None else self._finalize_object(obj, raw_object)
+        if obj is not None:
+            return self._finalize_object(obj, raw_object)
+        if isinstance(raw_object, dict) and raw_object.get("kind") == "PodMetrics":
+            with suppress(SchemaMismatchError):  # it is reported later, with its place
+                if raw_object.get("apiVersion") in METRICS_VERSIONS:
+                    self.usage.add(raw_object)
+                    return _SAMPLE
+        return raw_object
 
     def _finalize_object(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
         if obj.__class__ is not Pod:
             return self._with_digest(obj, source)
         self._shared_parts.share(obj)
-        return obj if obj.metadata.owner_references else self._with_digest(obj, source)
+        if not obj.metadata.owner_references:
+            return self._with_digest(obj, source)
+        self.usage.note_restarts(obj, source)
+        return obj
 
     def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
         """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
@@ -127,6 +143,7 @@ class ObjectCollector(CollectedObjects):
         self._in_snapshot = True
         self._add_items(snapshot.items, None, object_path)
         self._in_snapshot = False
+        self.usage.stored += snapshot.usage
         # Only the snapshot's own objects show which release wrote it.
         unstored_types = unstored_kinds(snapshot.header, set(map(type, self.objects[first_object_index:])))
         self.snapshots.append(with_unstored_kinds(snapshot.header, unstored_types))
@@ -184,7 +201,7 @@ class ObjectCollector(CollectedObjects):
             if is_snapshot(type_meta.api_version, type_meta.kind):
                 self._add_snapshot(raw_json, object_path)
                 return
-            if self._add_evidence(type_meta if type_meta.kind else implied_type, raw_json):
+            if self._add_evidence(type_meta if type_meta.kind else implied_type, raw_json, object_path):
                 return
             gvk = type_meta.api_version, type_meta.kind
             is_supported_kind = (
@@ -216,7 +233,7 @@ class ObjectCollector(CollectedObjects):
         if implied_type is not None and not raw_object.get("kind"):
             raw_object = {**raw_object, "apiVersion": implied_type.api_version, "kind": implied_type.kind}
         type_meta = self._read_type_meta(raw_object, object_path)
-        if type_meta is None or self._add_evidence(type_meta, raw_object):
+        if type_meta is None or self._add_evidence(type_meta, raw_object, object_path):
             return
         older_version = OLDER_VERSIONS.get((type_meta.api_version, type_meta.kind))
         # kubectl cannot apply an API version that has been removed.
@@ -256,10 +273,15 @@ class ObjectCollector(CollectedObjects):
         for i, item in enumerate(items):
             self._add_generic(item, (i,), None)
 
-    def _add_evidence(self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
+    def _add_evidence(
+        self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview, object_path: FieldPath
+    ) -> bool:
         """Add a cluster's evidence or the name of its object, and return whether that is all to be read."""
         if self.check_fields or type_meta is None:
             return False
+        if (type_meta.api_version, type_meta.kind) in POD_METRICS_TYPES:
+            self._add_sample(source, object_path)
+            return True
         if (type_meta.api_version, type_meta.kind) in NAMED_TYPES:
             return self.names.add(type_meta.kind, source)
         if (type_meta.api_version, type_meta.kind) not in EVIDENCE_TYPES:
@@ -269,6 +291,17 @@ class ObjectCollector(CollectedObjects):
         if note := evidence_note(type_meta.kind, source):  # an exporter makes the same mistake in every object
             self.evidence_notes.setdefault(type_meta.kind, note)
         return True
+
+    def _add_sample(self, source: Mapping[str, Any] | msgspec.Raw | memoryview, object_path: FieldPath) -> None:
+        """Add a PodMetrics. A sample never fails a command, so the first malformed one only gets a note."""
+        try:
+            self.usage.add(source)
+        except SchemaMismatchError as error:
+            if "PodMetrics" not in self.evidence_notes:
+                mismatch = error.mismatches[0]
+                place = self._source_location(object_path + mismatch.path, 0)
+                text = f"ignored malformed PodMetrics, the first at {place}: {mismatch.rule or mismatch.message}"
+                self.evidence_notes["PodMetrics"] = Note(code=OBJECT_MALFORMED, text=text)
 
     def _add_known_kind(
         self, raw_object: Mapping[str, Any], object_path: FieldPath, kind: Kind, *, keeps_source: bool = True
@@ -302,10 +335,10 @@ class ObjectCollector(CollectedObjects):
             self._record_list(type_meta.kind, len(items), raw_object.get("metadata"), object_path)
             implied_type = _implied_item_type(type_meta.api_version, type_meta.kind)
             for i, item in enumerate(items):
-                if isinstance(item, TopLevel):
-                    self.add_object(item, (*object_path, "items", i))
-                else:
+                if not isinstance(item, TopLevel):
                     self._add_generic(item, (*object_path, "items", i), implied_type)
+                elif item is not _SAMPLE:
+                    self.add_object(item, (*object_path, "items", i))
 
     def _read_type_meta(self, raw_object: Mapping[str, Any], object_path: FieldPath) -> TypeMeta | None:
         """Return the apiVersion and kind, or record a problem and return None."""
@@ -355,6 +388,7 @@ class ObjectCollector(CollectedObjects):
             is_compared = isinstance(obj, NodePool | Ec2NodeClass | ScaledObject)
             return with_field_digests(obj, source) if is_compared else with_autoscaler_command(obj, source)
         if obj.__class__ is Pod:
+            self.usage.note_restarts(obj, source)
             self._bare_pod_count += not obj.metadata.owner_references
             return with_field_digests(obj, source) if self._bare_pod_count <= _MAX_DIGESTED_PODS else obj
         obj = with_field_digests(obj, source)

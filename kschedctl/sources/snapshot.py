@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 
 if TYPE_CHECKING:
     from kschedctl.sources.full_objects import FullObjects
@@ -117,6 +118,7 @@ class Snapshot(Struct, frozen=True):
     objects: Sequence[TopLevel]
     full_objects: FullObjects | None = None
     """What admission policies read beyond those objects. It is never written."""
+    usage: UsageSamples = NO_SAMPLES
 
 
 class PodRow(_HeaderPart, frozen=True, gc=False):

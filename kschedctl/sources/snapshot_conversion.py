@@ -70,7 +70,8 @@ def to_snapshot(
     time = input_time(loaded_objects.objects, headers)
     if not header.taken_at and time.is_known and time.now:  # heartbeats are not stored
         header = replace(header, latest_time=datetime.fromtimestamp(time.now, UTC).isoformat().replace("+00:00", "Z"))
-    return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects, loaded_objects.full_objects)
+    usage = loaded_objects.usage.limited_to(objects)
+    return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects, loaded_objects.full_objects, usage)
 
 
 def save_name_map(original_names: Mapping[str, str], path: str) -> None:

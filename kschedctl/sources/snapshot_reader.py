@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.usage import NO_SAMPLES, UsageSamples, decode_namespace
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.pod_templates import unfold_pods
 from kschedctl.sources.snapshot import API_VERSION, Header, PodRow
@@ -21,6 +22,7 @@ class _Body(msgspec.Struct, frozen=True, rename="camel"):
     pod_templates: list[msgspec.Raw] = []
     pods: list[PodRow] = []
     items: list[msgspec.Raw] = []
+    usage: dict[str, msgspec.Raw] = {}
 
 
 class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
@@ -41,12 +43,14 @@ class SnapshotText(Struct, frozen=True):
         templates: The pod templates, as unnamed pods.
         rows: The pods.
         items: All other objects, as raw JSON.
+        usage: The samples of the pods.
     """
 
     header: Header
     templates: list[Pod]
     rows: list[PodRow]
     items: list[msgspec.Raw]
+    usage: UsageSamples = NO_SAMPLES
 
     def pods(self) -> Iterator[Pod]:
         """Yield the pods."""
@@ -71,7 +75,18 @@ def read_snapshot(snapshot_json: memoryview | bytes | msgspec.Raw) -> SnapshotTe
     templates = _decode_templates(snapshot_body.pod_templates)
     if snapshot_body.pods:
         _check_templates(snapshot_body.pods, len(templates))
-    return SnapshotText(header, templates, snapshot_body.pods, snapshot_body.items)
+    return SnapshotText(header, templates, snapshot_body.pods, snapshot_body.items, _usage(snapshot_body.usage))
+
+
+def _usage(raw_by_namespace: dict[str, msgspec.Raw]) -> UsageSamples:
+    """Validate the samples, and copy them out of the file, which they would otherwise keep in memory."""
+    for namespace, raw_samples in raw_by_namespace.items():
+        try:
+            decode_namespace(raw_samples)
+        except msgspec.ValidationError as error:
+            message = f"invalid samples ({error}); take the snapshot again, or remove its usage"
+            raise SchemaMismatchError([FieldMismatch(("usage", namespace), message)]) from None
+    return UsageSamples({namespace: bytes(raw_samples) for namespace, raw_samples in raw_by_namespace.items()})
 
 
 def read_header(raw_data: object) -> Header:
@@ -115,6 +130,8 @@ def _decode_slowly(snapshot_json: memoryview | bytes | msgspec.Raw) -> tuple[Hea
     for key in ("podTemplates", "items"):
         if isinstance(raw_data.get(key), list):
             raw_data[key] = [msgspec.Raw(msgspec.json.encode(raw_item)) for raw_item in raw_data[key]]
+    if isinstance(usage := raw_data.get("usage"), dict):
+        raw_data["usage"] = {name: msgspec.Raw(msgspec.json.encode(samples)) for name, samples in usage.items()}
     try:
         snapshot_body = decode_slowly(raw_data, _Body)
     except SchemaMismatchError as error:

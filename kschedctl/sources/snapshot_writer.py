@@ -35,6 +35,10 @@ def write_snapshot(snapshot: Snapshot, stream: BinaryWriter) -> None:
     _write_list(stream, "podTemplates", templates)
     _write_list(stream, "pods", map(_encode, pod_rows))
     _write_list(stream, "items", (_encode(obj) for obj in snapshot.objects if not isinstance(obj, Pod)))
+    if snapshot.usage:
+        stream.write(b',\n  "usage": {')
+        write_lines(stream, (b"%s: %s" % (_encode(name), text) for name, text in snapshot.usage.encoded.items()))
+        stream.write(b"\n  }")
     stream.write(b"\n}\n")
 
 

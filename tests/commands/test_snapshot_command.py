@@ -278,7 +278,7 @@ class TestRbac:
             for group in rule["apiGroups"]
             for resource in rule["resources"]
         }
-        assert allowed == {(kind.group, kind.plural) for kind in KINDS} | {("", "events")}
+        assert allowed == {(kind.group, kind.plural) for kind in KINDS} | {("", "events"), ("metrics.k8s.io", "pods")}
         assert {verb for rule in role["rules"] for verb in rule["verbs"]} == {"list"}
         assert "*" not in str(role)
         assert not any(resource == "secrets" for _, resource in allowed)
@@ -287,6 +287,6 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert json.loads(run("snapshot", "rbac", "-o", "json").out) == role
         lines = run("snapshot", "rbac", "-o", "table").out.splitlines()
-        assert len(lines) == len(KINDS) + 7
+        assert len(lines) == len(KINDS) + 8
         assert "get  configmaps/cluster-autoscaler-status" in lines
         assert "list  csinodes.storage.k8s.io" in lines

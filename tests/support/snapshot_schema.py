@@ -8,6 +8,7 @@ import msgspec
 
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.usage import PodUsage
 from kschedctl.sources.snapshot import API_VERSION, KIND, Header, PodRow
 
 _REF = "#/$defs/{name}"
@@ -16,8 +17,8 @@ _REF = "#/$defs/{name}"
 def snapshot_schema() -> dict[str, Any]:
     """Return the schema. The packaged `snapshot.schema.json` is generated from it."""
     kinds = [kind for kind in STORED_KINDS if kind.type is not Pod]
-    types = [Header, PodRow, Pod, *(kind.type for kind in kinds)]
-    (_, pod_row_schema, pod, *other_kind_schemas), components = msgspec.json.schema_components(
+    types = [Header, PodRow, PodUsage, Pod, *(kind.type for kind in kinds)]
+    (_, pod_row_schema, sample, pod, *other_kind_schemas), components = msgspec.json.schema_components(
         types, ref_template=_REF, schema_hook=_any_value_schema
     )
     header_properties = components.pop("Header")["properties"]
@@ -35,6 +36,11 @@ def snapshot_schema() -> dict[str, Any]:
         "podTemplates": {"type": "array", "items": pod},
         "pods": {"type": "array", "items": pod_row_schema},
         "items": {"type": "array", "items": {"anyOf": item_schemas}},
+        "usage": {
+            "description": "The sample of each running pod, by namespace and name.",
+            "type": "object",
+            "additionalProperties": {"type": "object", "additionalProperties": sample},
+        },
     }
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",

@@ -10,6 +10,7 @@ from typing import Any, Final
 from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.units import format_sum
+from kschedctl.objects.usage import METRICS_GROUP
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.layout.document import (
     Block,
@@ -57,7 +58,7 @@ def _info_document(report: SnapshotInfo, now: datetime | None) -> ReportDocument
 def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
     pods = report.pods
     pods_by_state = f"{pods.on_nodes:,} on nodes, {pods.pending:,} pending, {pods.finished:,} finished"
-    yield FactList.from_pairs([("pods", pods_by_state)])
+    yield FactList.from_pairs([("pods", pods_by_state), ("usage", _usage_text(report))])
     if report.objects:
         counts = TableBuilder(report.objects)
         counts.add(Column("objects", CellKind.NAME), lambda kind: kind.resource)
@@ -90,6 +91,12 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
     if report.unstored:
         fact_text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
         yield FactList.from_pairs([("not stored", fact_text)], is_separate=True)
+
+
+def _usage_text(report: SnapshotInfo) -> str:
+    if report.usage is None:
+        return f"none; it needs metrics-server, and list on pods.{METRICS_GROUP}"
+    return f"{plural(report.usage.pods, 'pod')}, sampled {report.usage.sampled_at}"
 
 
 def _one_line_summary(report: SnapshotInfo, now: datetime | None) -> str:

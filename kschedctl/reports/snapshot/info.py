@@ -14,6 +14,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
 from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.usage import sample_timestamp
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import API_VERSION
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
@@ -91,6 +92,13 @@ class SelfCheck(ReportObject, frozen=True):
     different: Annotated[list[str], doc("The others, as `namespace/name`.")]
 
 
+class SampledPods(ReportObject, frozen=True):
+    """The pods whose usage is known from the metrics API."""
+
+    pods: Annotated[int, doc("Number of running pods that have a sample.")]
+    sampled_at: Annotated[str, doc("The time of the oldest sample (RFC 3339).")]
+
+
 class SnapshotInfo(ReportObject, frozen=True, kw_only=True):
     """The result of `snapshot info`."""
 
@@ -110,6 +118,7 @@ class SnapshotInfo(ReportObject, frozen=True, kw_only=True):
     unstored: Annotated[
         list[str], doc("Kinds that the release that wrote a snapshot did not store, as `plural.group`.")
     ] = []
+    usage: Annotated[SampledPods | None, doc("Null if no pod has a sample.")] = None
 
     def brief(self) -> SnapshotInfo:
         """Return a copy without per-node details."""
@@ -129,7 +138,13 @@ def snapshot_info(loaded_objects: LoadedObjects, source: Sequence[str]) -> Snaps
             NoteReport(code=note.code, text=note.text) for header in loaded_objects.headers for note in header.notes
         ],
         unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded_objects.unstored],
+        usage=_sampled_pods(loaded_objects),
     )
+
+
+def _sampled_pods(loaded_objects: LoadedObjects) -> SampledPods | None:
+    times = [sample.time for _, sample in loaded_objects.usage.matched(loaded_objects.objects)]
+    return SampledPods(pods=len(times), sampled_at=sample_timestamp(min(times))) if times else None
 
 
 def snapshot_origin(header: Header) -> SnapshotOrigin:

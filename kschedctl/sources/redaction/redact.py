@@ -14,6 +14,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.usage import PodUsage, UsageSamples
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.pod_templates import fold_pods, unfold_pods
 from kschedctl.sources.redaction.cluster_autoscaler import with_resolved_groups
@@ -54,7 +55,15 @@ def redact_names(snapshot: Snapshot) -> Redacted:
     header = _redact_header(snapshot.header)
     if name_collector.inspects_strings:
         header = replace(header, notes=(*header.notes, _DEVICE_STRINGS_KEPT_NOTE))
-    return Redacted(Snapshot(header, objects), name_replacer.originals)
+    usage = UsageSamples.from_entries(_redact_samples(snapshot.usage, pods, name_replacer))
+    return Redacted(Snapshot(header, objects, usage=usage), name_replacer.originals)
+
+
+def _redact_samples(samples: UsageSamples, pods: list[Pod], names: NameMapper) -> Iterator[tuple[str, str, PodUsage]]:
+    """Keep only the samples of these pods and their containers, because no other name has a replacement."""
+    for pod, sample in samples.matched(pods):
+        containers = tuple(replace(entry, name=names.text(entry.name)) for entry in sample.containers)
+        yield names.namespace(pod.namespace), names.local(pod.namespace, pod.name), PodUsage(sample.time, containers)
 
 
 def _rewrite_all(
