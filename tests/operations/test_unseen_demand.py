@@ -242,7 +242,7 @@ def test_old_pod_that_a_rollout_keeps_is_replaced_if_its_node_is_down(seconds, r
 
 
 @pytest.mark.parametrize(
-    ("node", "replicas", "expected"), [("d1", 8, "db"), ("d1", 6, "yes"), ("a1", 8, "yes")], ids=str
+    ("node", "replicas", "expected"), [("d1", 8, "no"), ("d1", 6, "yes"), ("a1", 8, "yes")], ids=str
 )
 def test_ordered_scale_down_waits_for_a_replica_that_is_stuck_terminating(node, replicas, expected):
     *rest, last = stateful_set("db", [*hosts(3), node], replicas=1)
