@@ -5,7 +5,8 @@ A field that both revisions set alike, or both omit, is no part of the change, s
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec import Struct, to_builtins
@@ -63,8 +64,13 @@ class Drift(NamedTuple):
     difference: str
 
 
-def find_drift(base: ManifestSet, release: ManifestSet, cluster: Store) -> dict[WorkloadKey, Drift]:
-    """Return the objects of both revisions whose live values may decide an answer."""
+def find_drift(
+    base: ManifestSet, release: ManifestSet, cluster: Store, keeps_pods: Callable[[Workload], bool] = lambda _: False
+) -> dict[WorkloadKey, Drift]:
+    """Return the objects of both revisions whose live values may decide an answer.
+
+    `keeps_pods` tells whether both leave a live workload its replicas and its pods, as its autoscaler makes them do.
+    """
     old_objects = {workload_key(obj): obj for obj in base.objects}
     drifts = {}
     for new in release.objects:
@@ -73,7 +79,7 @@ def find_drift(base: ManifestSet, release: ManifestSet, cluster: Store) -> dict[
         live = cluster.find(type(new), name, namespace)
         if old is None or live is None or isinstance(new, _NOT_EDITED) or is_hook(new) or embedded_template_path(new):
             continue
-        find = _workload_drift if isinstance(new, WORKLOAD_TYPES) else _object_drift
+        find = partial(_workload_drift, keeps_pods=keeps_pods) if isinstance(new, WORKLOAD_TYPES) else _object_drift
         if drift := find(old, new, live):  # type: ignore[arg-type]
             drifts[workload_key(new)] = drift
     return drifts
@@ -121,7 +127,9 @@ def _merged_metadata(own: ObjectMeta, old: ObjectMeta, new: ObjectMeta, live: Ob
     return replace(own, labels=_merged(own.labels, old.labels, new.labels, live.labels), annotations=annotations)
 
 
-def _workload_drift(old: Workload, new: Workload, live: Workload) -> Drift | None:
+def _workload_drift(
+    old: Workload, new: Workload, live: Workload, keeps_pods: Callable[[Workload], bool]
+) -> Drift | None:
     templates = [pod_template(obj) for obj in (old, new, live)]
     has_other_template = all(_differs_beyond_images(templates[-1], template) for template in templates[:2])
 
@@ -132,7 +140,9 @@ def _workload_drift(old: Workload, new: Workload, live: Workload) -> Drift | Non
 
     merged_new = merged(new)
     before, after = map(_explicit_spec, (new, merged_new))
-    if "replicas" not in before:  # an apply keeps the live count
+    # Without the field, an apply keeps the live count.
+    if "replicas" not in before or (before["replicas"] != after.get("replicas") and keeps_pods(live)):
+        before.pop("replicas", None)
         after.pop("replicas", None)
     difference = _first_difference({"spec": before}, {"spec": after})
     takes_live_template = has_other_template and templates[0] == templates[1]  # with the fields that are not read

@@ -5,12 +5,12 @@ from collections import Counter
 
 import pytest
 
-from kschedctl.operations.gate import largest_size, scenario
+from kschedctl.operations.gate import largest_size, outdated_base, scenario
 from kschedctl.whatif.scenarios import loss_comparison, margins
 from kschedctl.whatif.scenarios.loss_comparison import ComparedPools, _Runs
 from kschedctl.whatif.scenarios.loss_trials import LossMeasurement
 from tests.support import manifests as m
-from tests.support.pull_requests import app
+from tests.support.pull_requests import app, resource
 
 SURVIVE = ("--survive", "nodes=1", "--fail-mode", "gone", "--no-fixes")
 WITH_FIXES = (*SURVIVE[:-1], "--orders", "4")
@@ -145,3 +145,30 @@ def test_margins_are_worked_out_only_for_the_reported_state(gate, monkeypatch):
 
     assert len(calls) == 1
     assert result["impact"]["lostMargins"]
+
+
+def scaled_by_autoscaler(replicas):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "api"}
+    autoscaler = resource("autoscaling/v2", "HorizontalPodAutoscaler", "api", scaleTargetRef=target, maxReplicas=8)
+    return [app("api", replicas, 1000), autoscaler]
+
+
+@pytest.mark.parametrize(
+    ("api", "is_tried"),
+    [
+        (scaled_by_autoscaler(2), False),
+        (scaled_by_autoscaler(2)[:1], True),
+        ([app("api", 2, 1000, image="example.com/app:2"), scaled_by_autoscaler(2)[1]], True),
+    ],
+    ids=["kept", "autoscaler deleted", "restarted"],
+)
+def test_live_count_that_an_autoscaler_keeps_is_not_tried_again(gate, monkeypatch, api, is_tried):
+    arguments = (scaled_by_autoscaler(2), [*api, app("web", 2, 1000)], *SURVIVE)
+    find_drift = outdated_base.find_drift
+    drifts = {}
+    monkeypatch.setattr(outdated_base, "find_drift", lambda *args: drifts.update(find_drift(*args)) or drifts)
+    _, short = gate(*arguments, nodes=NODES, running=scaled_by_autoscaler(6))
+    monkeypatch.setattr(outdated_base, "find_drift", lambda *args: find_drift(*args[:3]))
+
+    assert gate(*arguments, nodes=NODES, running=scaled_by_autoscaler(6))[1] == short
+    assert bool(drifts) == is_tried

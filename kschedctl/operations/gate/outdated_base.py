@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -13,18 +14,25 @@ from kschedctl.findings.wording import agreeing, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.base_revision import without_workloads
 from kschedctl.whatif.live_values import deleted_classes, find_drift, with_objects_of
-from kschedctl.workloads import WorkloadKey
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 
 
-def outdated_base_findings(baseline: Baseline, problem_of: Callable[[Baseline], str]) -> Iterator[Finding]:
-    """Report the objects whose live values stop a change. `problem_of` says why a baseline gives no yes, if so."""
+def outdated_base_findings(
+    baseline: Baseline, problem_of: Callable[[Baseline], str], impact: Impact | None = None
+) -> Iterator[Finding]:
+    """Report the objects whose live values stop a change. `problem_of` says why a baseline gives no yes, if so.
+
+    `impact` has the simulations of the revisions as they are written.
+    """
     base = baseline.base
     if base is None:
         return
     store = baseline.cluster.records.store
-    drifts = find_drift(base, baseline.release, store)
+    drifts = find_drift(base, baseline.release, store, partial(_keeps_pods, impact, store))
 
     def problem_with(keys: Sequence[WorkloadKey]) -> str:
         own = [drifts[key] for key in keys if key in drifts]
@@ -51,6 +59,18 @@ def outdated_base_findings(baseline: Baseline, problem_of: Callable[[Baseline], 
             as_sentence(f"With the live values, {problem}"),
         ],
     )
+
+
+def _keeps_pods(impact: Impact | None, cluster: Store, live: Workload) -> bool:
+    """Return whether both revisions end with the live replica count and pods, as they would if they set it."""
+    if impact is None:
+        return False
+    pods = cluster.pods_of(live)
+    for api_state in (impact.before.api_state, impact.after.api_state):
+        applied = api_state.ownership.workload(workload_key(live))
+        if applied is None or replica_count(applied) != replica_count(live) or api_state.pods_of(applied) != pods:
+            return False
+    return True
 
 
 def _deciding(
