@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cached_property
 from operator import add, sub
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -36,6 +37,13 @@ _Usage = dict[str, Quantity]
 ExceededLimit = tuple[ResourceQuota, QuotaShortage]
 
 
+class QuotaEntry(NamedTuple):
+    """One limit of a quota, which is named as `namespace/name`."""
+
+    quota: str
+    name: str
+
+
 class QuotaLedger:
     """Tracks quota usage. Forks undo its changes.
 
@@ -56,6 +64,16 @@ class QuotaLedger:
         self._charges_by_namespace: dict[str, list[tuple[AdmittedPod, int]]] = {}
         self._running_totals_by_quota: dict[str, tuple[ResourceQuota, list[_Usage]]] = {}
         """For each quota, the usage after each of the first changes in its namespace."""
+        self._peaks: dict[QuotaEntry, Quantity] | None = None
+
+    @contextmanager
+    def measuring_peaks(self) -> Iterator[Mapping[QuotaEntry, Quantity]]:
+        """Yield the most usage of each entry that a new pod asks for in the block, whether or not it is accepted."""
+        self._peaks = {}
+        try:
+            yield self._peaks
+        finally:
+            self._peaks = None
 
     def quotas_in(self, namespace: str) -> Sequence[ResourceQuota]:
         """Return the quotas of a namespace."""
@@ -116,12 +134,21 @@ class QuotaLedger:
                 reason_text = f"{', '.join(missing)} in {unset_in}, which ResourceQuota {quota.full_name} requires"
                 reason = self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
                 return replace(reason, unset_in=unset_in, unset_containers=tuple(dict.fromkeys(missing.values())))
-            if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
+            if (shortfall := self._exceeded_entry(quota, pod)) is not None:
                 hard_limit, used, requested = shortfall.formatted_amounts
                 amounts = f"{shortfall.name}: {used} of {hard_limit} used, {requested} requested"
                 reason = self._over_quota(quota, f"ResourceQuota {quota.full_name} ({amounts})", pod, [shortfall.name])
                 return replace(reason, shortages=(shortfall,))
         return None
+
+    def _exceeded_entry(self, quota: ResourceQuota, pod: AdmittedPod) -> QuotaShortage | None:
+        used = self.used(quota)
+        requested = total_usage(quota, [pod])
+        if self._peaks is not None:
+            for name, amount in requested.items():
+                entry = QuotaEntry(quota.full_name, name)
+                self._peaks[entry] = max(used[name] + amount, self._peaks.get(entry, ZERO))
+        return first_exceeded_entry(quota, used, requested)
 
     def _over_quota(
         self, quota: ResourceQuota, text: str, pod: AdmittedPod, entries: Sequence[str], *, are_unset: bool = False

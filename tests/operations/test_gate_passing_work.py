@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support import cases
 from tests.support import manifests as m
 from tests.support.pull_requests import app, job, resource
 
@@ -87,3 +88,13 @@ def test_running_short_job_does_not_pay_for_lasting_replicas(change, limit):
     base = [app("web", 8, 1000), migration(activeDeadlineSeconds=60)]
 
     assert change(base, [app("web", 9, 1000)], *limit)[0].code == 1
+
+
+@pytest.mark.parametrize(("cpu", "flags", "count"), [(100, (), 1), (100, ("--only-new",), 1), (200, (), 0)])
+def test_screen_counts_the_run_of_a_cron_job_only_if_it_is_changed(gate, cpu, flags, count):
+    base = [app("web", 2), cases.cron_job(100)]
+
+    done, result = gate(base, [app("web", 4), cases.cron_job(cpu)], "--no-fixes", *flags, with_base=not flags)
+
+    assert (result["simulation"]["placed"], result["unchangedRunPods"]) == (3, count)
+    assert f"All {3 - count} pods scheduled" in done.out

@@ -281,6 +281,9 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     node_pools: Annotated[dict[str, str], doc("The pool of each simulated node that has one.")] = {}
     only_new: Annotated[bool, doc("Whether only what the change makes worse counts, as with a base.")] = False
     excusable: Annotated[bool, doc("Whether it fails, but only for what `--only-new` ignores.")] = False
+    unchanged_run_pods: Annotated[
+        int, doc("How many of the scheduled pods are the next runs of CronJobs that the change leaves as they are.")
+    ] = 0
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
@@ -312,9 +315,17 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
             *(finding for expectation in self.expectations for finding in expectation.excused),
         ]
 
+    @property
+    def simulation_of_change(self) -> Simulation | None:
+        """The simulation, with totals that leave out the `unchanged_run_pods`."""
+        if (simulation := self.simulation) is None:
+            return None
+        count = self.unchanged_run_pods
+        return replace(simulation, wanted=simulation.wanted - count, placed=simulation.placed - count)
+
     def figures(self) -> AnswerSummary:
         """Count its pods. Those that were already pending count only if they fail an expectation."""
-        if (simulation := self.simulation) is None:
+        if (simulation := self.simulation_of_change) is None:
             return AnswerSummary()
         wanted = simulation.wanted
         failing = _workloads_of(finding for finding in self.findings if finding.pods or finding.workload)

@@ -212,11 +212,11 @@ def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:
 
 def outcome_text(scenario: ScenarioResult) -> str:
     """Summarize a scenario's simulation, or say why it could not be run."""
-    if scenario.simulation is None:
+    if (simulation := scenario.simulation_of_change) is None:
         return f"could not be run: {scenario.error}"
-    if scenario.unchanged and not (scenario.simulation.wanted or scenario.simulation.removed):
+    if scenario.unchanged and not (simulation.wanted or simulation.removed):
         return "No manifests or changes; checked the cluster as it is"
-    return with_new_nodes(simulation_verdict(scenario.simulation), scenario.simulation.cluster)
+    return with_new_nodes(simulation_verdict(simulation), simulation.cluster)
 
 
 def visible_place(scenario: ScenarioResult, place: SourcePlace, *, in_repository: bool = False) -> SourcePlace:

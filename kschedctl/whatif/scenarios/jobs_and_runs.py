@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.passing_work import MAX_SHORT_SECONDS, is_short_job
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
@@ -61,6 +62,14 @@ def with_failures_between_runs(
             result = replace(result, loss_doubts=(*result.loss_doubts, *doubts))
         combined.append(result)
     return combined
+
+
+def unchanged_run_pods(reach: ChangeReach) -> int:
+    """Count the scheduled pods of the runs that would start in the same way without the change."""
+    new_pods = (task for task in reach.impact.after.tasks if task.placed and task.origin is PodOrigin.NEW)
+    earlier = {task.workload for task in reach.impact.before.tasks if task.placed}
+    unchanged = {key for key in earlier - reach.changed if key.kind == "CronJob"}
+    return sum(task.workload in unchanged for task in new_pods)
 
 
 def with_counted_jobs(result: ExpectationResult, reach: ChangeReach) -> ExpectationResult:

@@ -26,6 +26,7 @@ from kschedctl.whatif.risks.loss_simulator import outcome_of, possible_losses
 from kschedctl.whatif.room import requests_of
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
+from kschedctl.whatif.scenarios.shared_trials import KnownTrials
 from kschedctl.whatif.scenarios.values import LimitedPool
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -64,17 +65,25 @@ class LossMeasurement(Struct, frozen=True):
 class LossTrials:
     """The losses of one kind that take a node within the reach of a change, in one settled cluster.
 
+    With `known`, it repeats no trial that an equal cluster has had.
+
     Attributes:
         losses: Those losses in order, each with its pools.
     """
 
-    def __init__(self, simulator: Simulator, tolerance: FailureTolerance, reach: ChangeReach) -> None:
+    def __init__(
+        self,
+        simulator: Simulator,
+        tolerance: FailureTolerance,
+        reach: ChangeReach,
+        known: KnownTrials[LossMeasurement] | None = None,
+    ) -> None:
         self._judge = LossJudge(simulator, tolerance.mode)
         self._tolerance = tolerance
         self._reach = reach
         unit, count = tolerance.counts[0]
         self._failures = {loss.failed: loss for loss in possible_losses(simulator, unit, count)}
-        self._outcomes: dict[tuple[LostUnits, int], LossMeasurement] = {}
+        self._known = known or KnownTrials({}, {})
         self.losses = {loss: self._pools_of(loss) for loss in self._failures if self._reached_nodes(loss)}
 
     def is_proven_safe(self, loss: LostUnits) -> bool:
@@ -83,12 +92,19 @@ class LossTrials:
             self._reached_nodes(loss), self._tolerance.mode
         )
 
-    def outcome(self, loss: LostUnits, order: int = 0) -> LossMeasurement:
-        """Return what a loss does, by default in the order in which the cluster has settled."""
-        if (loss, order) not in self._outcomes and not self.is_proven_safe(loss):
-            with self.trial(loss, order) as result:
-                self._outcomes[loss, order] = self.measure(loss, result)
-        return self._outcomes.setdefault((loss, order), LossMeasurement())
+    def outcome(self, loss: LostUnits, order: int = 0, *, seeks_proof: bool = True) -> LossMeasurement:
+        """Return what a loss does, by default in the order in which the cluster has settled.
+
+        Without `seeks_proof`, it is simulated at once. That is faster for a loss that is likely to fail.
+        """
+        if (outcome := self._known.find((loss, order))) is not None:
+            return outcome
+        if seeks_proof and self.is_proven_safe(loss):
+            self._known.add((loss, order), outcome := LossMeasurement())
+            return outcome
+        with self._judge.settled.session.quotas.measuring_peaks() as peaks, self.trial(loss, order) as result:
+            self._known.add((loss, order), outcome := self.measure(loss, result), peaks)
+        return outcome
 
     @contextmanager
     def trial(
