@@ -35,6 +35,7 @@ from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count
 from kschedctl.workloads.readiness import Revision, is_ready, revision_of
 from kschedctl.workloads.replica_sets import replica_set_error
+from kschedctl.workloads.stateful_set import replicas_among
 from kschedctl.workloads.workload import is_status_outdated, key_of
 
 MAX_AGE: Final = 3_600
@@ -208,7 +209,9 @@ class Records:
         shortages = recorded_shortages(refusal.message)
         if quota is None or not shortages or any(shortage.name not in quota.status.used for shortage in shortages):
             return False
-        active_count = sum(not pod.is_terminating for pod in self.store.pods_of(controller))
+        active_count = sum(
+            not pod.is_terminating for pod in replicas_among(controller, self.store.pods_of(controller))
+        )
         missing_count = max((replica_count(controller) or 0) - active_count, 1)
         return all(
             parse_quantity(quota.status.used[shortage.name]).nano + missing_count * shortage.requested.nano

@@ -62,7 +62,7 @@ def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 
 def quota_holder_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Yield the deletions with which the diagnosis would free a quota from pods that cannot start."""
+    """Yield the deletions with which the diagnosis would free a quota from unstarted or surplus pods."""
     for key, cause in trials.question.causes.items():
         if isinstance(cause, QuotaExceeded) and key in failures.blocked:
             yield from ((step,) for step in candidate_steps(failures.definitions, cause))

@@ -21,6 +21,7 @@ from kschedctl.causes.base import BlockedWorkload, FixOrder, Remark
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.default_limits import explicit_limit_advice
 from kschedctl.causes.stages.quota_demand import QuotaDemand, limits_exceeded_at_peak, quota_demand
+from kschedctl.causes.stages.surplus_replicas import surplus_remark, surplus_remark_in
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.unstarted_pods import holders_remark, unstarted_pods
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
@@ -59,6 +60,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         states_growth: Whether `background` gives the earlier number of replicas.
         own_limit: The advice to replace a LimitRange default, if that makes a higher quota unnecessary.
         unstarted: The remark on pods that cannot start, if the quota would be enough without them.
+        surplus: The remark on a StatefulSet's surplus pods, if the quota would be enough without them.
     """
 
     rule_kind = "ResourceQuota"
@@ -71,6 +73,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     states_growth: bool = False
     own_limit: Wording | None = None
     unstarted: Remark | None = None
+    surplus: Remark | None = None
 
     def in_cluster(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return a copy that knows how much quota the rejected pods need together, and why they need it."""
@@ -118,7 +121,15 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         )
         if too_large:
             return cause
+        if surplus := _surplus_remark(entry, cluster):
+            return cause.with_surplus_pods(surplus)
         return cause._with_remaining_pods(entry, cluster).with_unstarted_pods(cluster.session, cluster.records)
+
+    def with_surplus_pods(self, remark: Remark) -> Self:
+        """Return a copy that blames a StatefulSet's surplus pods, and not the size of the quota."""
+        background = (as_sentence(remark.text),)
+        order = FixOrder.HINT_THEN_TESTED
+        return replace(self, surplus=remark, background=background, states_growth=False, fix_order=order)
 
     def with_unstarted_pods(self, session: Session, records: Records) -> Self:
         """Return a copy that blames the pods that cannot start, if all rejected pods would fit without them."""
@@ -295,30 +306,35 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         return f"{super().key()} {bool(self.reason.unset_fields)}"
 
     def own_settings(self) -> Iterator[Setting]:
-        """Yield the workloads that hold the quota in vain, if any do, before the quota itself."""
-        yield from self.unstarted.settings if self.unstarted else ()
-        yield from super().own_settings()
+        """Yield what holds the quota in vain, if anything does, before the quota itself."""
+        yield from self._holders.settings if self._holders else ()
+        if not self.surplus:  # otherwise the quota is enough for all that the workload asks for
+            yield from super().own_settings()
+
+    @property
+    def _holders(self) -> Remark | None:
+        return self.surplus or self.unstarted
 
     def candidates(self) -> Iterator[CandidateStep]:
-        """Also delete the Jobs that hold the quota in vain."""
-        yield from self.unstarted.candidates if self.unstarted else ()
+        """Also delete the Jobs or the surplus pods that hold the quota in vain."""
+        yield from self._holders.candidates if self._holders else ()
         yield from super().candidates()
 
     def hint(self) -> str:
         """Advise what the workload's owner can do alone, if anything, and then a higher quota."""
-        if self.unstarted:
-            return self.unstarted.hint
+        if self._holders:
+            return self._holders.hint
         advice = self.reason.next_step or self.words.advice
         return f"{self.own_limit.advice}. Otherwise, {lower_first(advice)}" if self.own_limit else advice
 
     def hint_commands(self) -> list[str]:
         """See `BlockCause.hint_commands`."""
-        advice = self.unstarted or self.own_limit
+        advice = self._holders or self.own_limit
         return list(advice.commands) if advice else super().hint_commands()
 
 
 def causes_with_unstarted_pods(result: SimulationResult) -> dict[WorkloadKey, QuotaExceeded]:
-    """Return the cause of each workload of a simulation whose quota is held by pods that cannot start."""
+    """Return the cause of each workload of a simulation whose quota is held by unstarted or surplus pods."""
     session = result.session
     exceeded = session.quotas.exceeded_limits(quota_blocked_pods(result.unscheduled))
     reasons = {pod.workload: pod.blocked for pod in result.unscheduled if pod.blocked and pod.blocked_by_quota}
@@ -326,8 +342,26 @@ def causes_with_unstarted_pods(result: SimulationResult) -> dict[WorkloadKey, Qu
     for key, reason in reasons.items():
         totals = tuple(limit for quota, limit in exceeded if workload_key(quota) == reason.blocker)
         cause = QuotaExceeded(code=str(reason.code), workload=key, reason=reason, totals=totals)
-        causes[key] = cause.with_unstarted_pods(session, loaded_records(session.autoscaling.loaded))
-    return {key: cause for key, cause in causes.items() if cause.unstarted}
+        if surplus := surplus_remark_in(result, key):
+            causes[key] = cause.with_surplus_pods(surplus)
+        else:
+            causes[key] = cause.with_unstarted_pods(session, loaded_records(session.autoscaling.loaded))
+    return {key: cause for key, cause in causes.items() if cause.unstarted or cause.surplus}
+
+
+def _surplus_remark(entry: BlockedWorkload, cluster: SettledState) -> Remark | None:
+    if (
+        cluster.result is not None
+        and not entry.during
+        and (remark := surplus_remark_in(cluster.result, entry.workload))
+    ):
+        return remark
+    if entry.pod is None or entry.workload.kind != "StatefulSet":
+        return None
+    if isinstance(admitted := cluster.session.admit(entry.pod), AdmissionRejection):
+        return None
+    refused = [(admitted, max(entry.pod_count, 1))]
+    return surplus_remark(entry.workload, refused, _existing_objects(cluster), cluster.session)
 
 
 def _existing_objects(cluster: SettledState) -> Store:
