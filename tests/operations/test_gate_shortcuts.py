@@ -8,7 +8,7 @@ import pytest
 from kschedctl.operations.gate import largest_size, outdated_base, scenario
 from kschedctl.whatif.scenarios import loss_comparison, margins
 from kschedctl.whatif.scenarios.loss_comparison import ComparedPools, _Runs
-from kschedctl.whatif.scenarios.loss_trials import LossMeasurement
+from kschedctl.whatif.scenarios.loss_trials import LossMeasurement, ResourceShortage
 from tests.support import manifests as m
 from tests.support.pull_requests import app, resource
 
@@ -21,21 +21,25 @@ def test_further_failures_without_the_change_never_blame_it():
     rng = random.Random(0)
 
     def outcome(chance):
-        amounts = Counter({harm: rng.randint(1, 3) for harm in "ab" if rng.random() < chance})
+        amounts = Counter(
+            {harm: rng.randint(1, 3) for harm in ("a", ResourceShortage(frozenset(), "cpu")) if rng.random() < chance}
+        )
         return LossMeasurement(amounts, {harm: {harm} for harm in amounts}, {harm: harm for harm in amounts})
 
     def runs(side):
-        return _Runs([[each for each in run if each.causes] for run in side])
+        return _Runs([{(loss,): each for loss, each in zip("xyz", run, strict=True) if each.causes} for run in side])
 
+    losses = [(loss,) for loss in "xyz"]
     blameless_count = 0
     for _ in range(1000):
         chance, likeness = rng.random(), rng.random()
         after = [[outcome(chance) for _ in range(3)] for _ in range(rng.choice((1, 2, 5, 10, 20)))]
         before = [[each if rng.random() < likeness else outcome(chance) for each in run] for run in after]
         part = [
-            [old for old, new in zip(*pair, strict=True) if new.causes] for pair in zip(before, after, strict=True)
+            [old if new.causes else new for old, new in zip(*pair, strict=True)]
+            for pair in zip(before, after, strict=True)
         ]
-        partly, fully = (ComparedPools(frozenset(), runs(side), runs(after)) for side in (part, before))
+        partly, fully = (ComparedPools(frozenset(), runs(side), runs(after), losses) for side in (part, before))
 
         assert fully.is_blameless or not partly.is_blameless
         assert partly.is_always_worse or not fully.is_always_worse
