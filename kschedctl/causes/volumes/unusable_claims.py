@@ -15,6 +15,7 @@ from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin
 from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.volumes.claim_trace import ClaimTrace, trace_claim
+from kschedctl.causes.volumes.outdated_claims import outdated_claims
 from kschedctl.causes.volumes.sibling_claims import sibling_claim
 from kschedctl.causes.volumes.static_binding import (
     missing_default_texts,
@@ -43,6 +44,9 @@ def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) 
         else _unbound_claim_origins(claim, objects)
     )
     remarks = tuple(_ignored_template_remarks(claim, pod, objects))
+    if _is_outdated(claim, pod, objects):
+        hint = f"Delete PVC {claim.name}, which was never bound, so that the StatefulSet recreates it"
+        origins = (replace(origin, hint=hint, commands=()) for origin in origins)
     yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
 
 
@@ -198,15 +202,28 @@ def _ignored_template_remarks(
 
     A user who has corrected the template may not expect the StatefulSet to reuse the old PVC.
     """
-    owner = pod.metadata.controller
-    if owner is None or owner.kind != "StatefulSet" or claim.spec.volume_name:
-        return
-    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
+    stateful_set = None if claim.spec.volume_name else _stateful_set_of(pod, objects)
     for template in stateful_set.spec.volume_claim_templates if stateful_set else ():
+        if claim.name != f"{template.name}-{pod.name}":
+            continue
         class_name = claim_class_name(template)
-        if claim.name == f"{template.name}-{pod.name}" and class_name not in ("", claim_class_name(claim)):
+        if class_name not in ("", claim_class_name(claim)):
             yield Remark(
                 "ReusedClaim",
                 f"the StatefulSet reuses this existing PVC, so storageClassName: {class_name} in its "
                 "volumeClaimTemplates has no effect",
             )
+        elif _is_outdated(claim, pod, objects):
+            yield Remark(
+                "ReusedClaim", "the StatefulSet reuses this existing PVC, so it does not get the default class"
+            )
+
+
+def _is_outdated(claim: PersistentVolumeClaim, pod: AdmittedPod, objects: ObjectStore) -> bool:
+    stateful_set = _stateful_set_of(pod, objects)
+    return stateful_set is not None and claim in outdated_claims(stateful_set, objects)
+
+
+def _stateful_set_of(pod: AdmittedPod, objects: ObjectStore) -> StatefulSet | None:
+    owner = pod.metadata.controller
+    return objects.find(StatefulSet, owner.name, pod.namespace) if owner and owner.kind == "StatefulSet" else None

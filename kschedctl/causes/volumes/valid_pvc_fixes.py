@@ -14,14 +14,16 @@ from msgspec.structs import replace
 from kschedctl.causes.steps.candidate import CandidateStep
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.near_misses import closest_value
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,
     is_stateful_set_claim,
+    stateful_set_of,
     volume_claim_source,
 )
+from kschedctl.causes.volumes.outdated_claims import class_of_new_claim, outdated_claims
 from kschedctl.causes.volumes.pvc_helpers import (
     claim_name_patch,
     create_storage_class_step,
@@ -33,7 +35,7 @@ from kschedctl.causes.volumes.pvc_helpers import (
 from kschedctl.causes.volumes.static_binding_fixes import selected_volumes, volume_match_fixes
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
-from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
@@ -54,6 +56,7 @@ def valid_claim_fixes(
     """Yield the candidates for one PVC of the pod. A bound PVC gets none if it could only be changed in a template."""
     claim_source = volume_claim_source(context, claim_use, claim)
     if not claim.spec.volume_name:
+        yield from _delete_outdated_claims(context, claim)
         yield from _missing_class_fixes(context, claim, claim_source, catalog)
         yield from volume_match_fixes(context, claim, claim_source, node_rows)
         for storage_class in _classes_to_try(context, claim, catalog):
@@ -61,6 +64,28 @@ def valid_claim_fixes(
                 yield _change_class(claim, claim_source, storage_class)
     elif claim_source.template is None:
         yield from _replace_bound_claim(context, claim_use, claim, catalog)
+
+
+def _delete_outdated_claims(context: FixContext, claim: PersistentVolumeClaim) -> Iterator[CandidateStep]:
+    """Propose deleting the unbound PVCs that an earlier volumeClaimTemplate has left, for all replicas at once."""
+    stateful_set = stateful_set_of(context)
+    outdated = outdated_claims(stateful_set, context.cluster.objects) if stateful_set else []
+    recreated = claim_from_stateful_set(context, claim.name) if claim in outdated else None
+    storage_class = class_of_new_claim(recreated, context.cluster.objects) if recreated else None
+    if recreated is None or storage_class is None:
+        return
+    recreated = replace(recreated, spec=replace(recreated.spec, storage_class_name=storage_class.name))
+    names = [each.name for each in outdated]
+    yield CandidateStep(
+        FixKind.CLAIM,
+        f"Delete the unbound {'PVCs' if names[1:] else 'PVC'} {format_names(names, 3)}",
+        (ObjectReplacement(recreated), *provisioning_effects(recreated, storage_class)),
+        explicit_changes=tuple(map(delete_claim, outdated)),
+        consequence="An unbound PVC has no data, and the StatefulSet recreates it with StorageClass "
+        f"{storage_class.name}.",
+        risk=Risk.SAFE,
+        cost_factor=0.2,  # The template is already corrected, so this ranks before correcting a typo in one PVC.
+    )
 
 
 def _missing_class_fixes(
