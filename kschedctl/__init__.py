@@ -19,6 +19,7 @@ from kschedctl._version import __version__ as __version__
 
 if TYPE_CHECKING:
     from kschedctl.errors import KschedError, SuggestionWarning
+    from kschedctl.gitops.charts.options import HelmOptions
     from kschedctl.objects.node import Taint
     from kschedctl.observer import Observer
     from kschedctl.operations.capacity.api import CapacityQuestion, capacity
@@ -89,6 +90,7 @@ __all__ = [
     "FailMode",
     "Grow",
     "Headroom",
+    "HelmOptions",
     "JsonPatch",
     "KschedError",
     "LabelNodes",
@@ -168,6 +170,7 @@ _EXPORTS: Final = {
     "operations.transaction": ("Transaction", "pods_in"),
     "writers.default_view": ("summarize",),
     "operations.translate_config": ("translation_of",),
+    "gitops.charts.options": ("HelmOptions",),
     "scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
     "operations.capacity.overview": ("OverviewQuestion", "capacity_overview"),
