@@ -37,7 +37,7 @@ class ChartInput:
         self.values_files = self._options.values_files
         self.has_chart = any(map(is_chart, self.paths))
         if not self.has_chart:
-            self._options.refuse_without_chart()
+            self._options.refuse_without_chart(self.paths)
         check_chart_inputs(self.paths, self._options)
 
     def rendered_for(self, cluster: Cluster, namespace: str | None) -> Cluster:

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES, RESET_VALUES, HelmOptions
-from kschedctl.sources.charts import ChartReference, is_chart
+from kschedctl.sources.charts import ChartReference, is_chart, refuse_broken_package
 from kschedctl.sources.overwrite_guard import check_input, replaces_files
 
 from .durations import render_timeout
@@ -61,10 +61,12 @@ class ChartOptions(Struct, frozen=True):
 
         Raises:
             UsageError: There is a version, but no reference, or the path is not a chart.
+            InputError: It is a broken package.
         """
         if self.chart_version and not self.chart:
             raise UsageError("--chart-version requires --chart", hint="A directory or a package has only one version.")
         if self.chart and os.path.exists(self.chart) and not is_chart(self.chart):
+            refuse_broken_package(self.chart)
             raise UsageError(f"--chart {self.chart} is not a chart", hint="Pass manifests with -f.")
         return [self.chart if os.path.exists(self.chart) else ChartReference(self.chart)] if self.chart else []
 

@@ -20,6 +20,7 @@ from kschedctl.simulation.stages import BlockCode, Stage
 _PACKAGE: Final = "kschedctl.findings.checks"
 SIMULATION_TOPICS: Final = frozenset(
     {
+        "chart_hooks",
         "deploy_tools",
         "deployed_charts",
         "disruption_budgets",

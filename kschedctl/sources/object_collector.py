@@ -35,6 +35,7 @@ from kschedctl.sources.collected_objects import CollectedObjects
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
+from kschedctl.sources.data_size import data_size
 from kschedctl.sources.document import JsonPart
 from kschedctl.sources.evidence import EVIDENCE_TYPES, with_managed_fields
 from kschedctl.sources.json import JsonText, TypeMeta, decode_generic, syntax_problem
@@ -377,7 +378,10 @@ class ObjectCollector(CollectedObjects):
             needs_spec = any(find(type_meta.api_version, type_meta.kind) for find in (bundle_kind, secret_generator))
             fields = ("metadata", "spec") if needs_spec or not self.check_fields else ("metadata",)
             data = {name: raw_object.get(name) for name in fields}
-            self.skipped_objects.append(SkippedObject(type_meta.api_version, type_meta.kind, place, data))
+            size = data_size(raw_object)
+            self.skipped_objects.append(
+                SkippedObject(type_meta.api_version, type_meta.kind, place, data, data_size=size)
+            )
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
         """Add what only the source data shows. A manifest keeps its source; a snapshot already has it all."""

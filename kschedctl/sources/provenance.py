@@ -77,6 +77,7 @@ class SkippedObject(Struct, frozen=True):
     """A manifest object that was skipped because of its kind or API version.
 
     `data` has only its metadata, unless it stands for other objects. `is_unchanged` refers to a base revision.
+    `data_size` is the number of bytes that a ConfigMap or Secret holds.
     """
 
     api_version: str
@@ -84,3 +85,4 @@ class SkippedObject(Struct, frozen=True):
     place: Place
     data: Mapping[str, Any] = {}
     is_unchanged: bool = False
+    data_size: int = 0

@@ -50,6 +50,8 @@ def test_flags_of_helm_and_of_the_gate_are_told_apart():
         ("--server-side false", "is_server_side", False),
         ("--server-side=auto", "is_server_side", None),
         ("", "asks_cluster", True),
+        ("", "max_history", 10),
+        ("--history-max 3", "max_history", 3),
     ],
 )
 def test_flag_reaches_the_command(flags, field, value):
@@ -77,8 +79,9 @@ def test_every_flag_of_the_installed_helm_is_known(command):
     text = subprocess.run(["helm", command, "--help"], capture_output=True, text=True, check=True).stdout
     passed_on = set()
     for flag in re.findall(r"(?m)^ +(?:-., )?(--[-a-z]+)", text.partition("\nFlags:")[2].partition("Global")[0]):
+        value = "3" if flag == "--history-max" else "true"
         try:
-            passed_on.update(parse(f"{command} api repo/web {flag}=true").gate_arguments)
+            passed_on.update(parse(f"{command} api repo/web {flag}={value}").gate_arguments)
         except UsageError as error:
             passed_on.update([] if "does not support" in error.message else [flag])
     assert passed_on == {"--help=true", "--output=true"}

@@ -8,6 +8,7 @@ import pytest
 
 from tests.e2e.cluster import Pods
 from tests.support import manifests as m
+from tests.support.cases import annotated
 from tests.support.charts import WEB, with_pod_fields, write_chart
 
 pytestmark = pytest.mark.needs("helm", "kschedctl")
@@ -23,13 +24,24 @@ class Helm:
         self.cluster = cluster
 
     def run(self, line):
-        command = ["helm", *line.split(), "-n", self.cluster.namespace]
+        command = ["helm", *line.split(), *([] if " -n " in line else ["-n", self.cluster.namespace])]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     def deploy(self, line):
         result = self.run(line)
         assert result.returncode == 0, result.stderr
         self.cluster.settle()
+
+    @property
+    def is_version_3(self):
+        return self.run("version --short").stdout.startswith("v3.")
+
+    def agrees(self, line):
+        """Check that the plugin predicts whether a command succeeds, and return the ids of its findings."""
+        exit_code, codes = self.whatif(line)
+        result = self.run(line)
+        assert exit_code == result.returncode, (codes, result.stderr)
+        return codes
 
     def whatif(self, line):
         """Return the exit code, and the ids of the blockers and unknowns."""
@@ -139,3 +151,52 @@ def test_no_password_of_the_cluster_is_shown(helm, cluster, template):
     assert result.returncode != 0
     assert json.loads(result.stdout)["verdict"] != "yes"
     assert "Swordfish" not in result.stdout + result.stderr
+
+
+def test_upgrade_takes_over_what_its_last_revision_has(helm, cluster):
+    write_chart()
+    helm.deploy("install api ./web")
+    cluster.kubectl("annotate", "deployment", "web", "meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-")
+    assert helm.whatif(f"upgrade api ./web --set cpu=1 -c {cluster.snapshot().path}")[0] == 2
+    assert helm.agrees("upgrade api ./web --set cpu=1") == set()
+
+
+@pytest.mark.parametrize(
+    ("kind", "api_version"), [("ClusterRole", "rbac.authorization.k8s.io/v1"), ("ConfigMap", "v1")]
+)
+def test_hook_that_is_left_stops_helm_3(helm, cluster, kind, api_version):
+    policy = {"helm.sh/hook": "pre-upgrade", "helm.sh/hook-delete-policy": "hook-succeeded"}
+    leftover = m.manifest(api_version, kind, "migrate")
+    write_chart({"hook": annotated(leftover, policy)})
+    helm.deploy("install api ./web")
+    assert helm.agrees("upgrade api ./web --set cpu=100m") == set()
+    cluster.apply(leftover)
+    assert helm.agrees("upgrade api ./web --set cpu=200m") == ({"object-exists"} if helm.is_version_3 else set())
+    cluster.kubectl("delete", kind, "migrate", "--ignore-not-found")
+
+
+def test_quota_counts_the_secret_of_each_revision(helm, cluster):
+    write_chart()
+    helm.deploy("install api ./web")
+    cluster.kubectl("create", "quota", "objects", "--hard=secrets=2")
+    used = ("get", "quota", "objects", "-o", "jsonpath={.status.used.secrets}")
+    cluster.wait("the quota's status", lambda: cluster.kubectl(*used) == "1")
+    assert helm.agrees("upgrade api ./web --set cpu=100m") == set()
+    assert helm.agrees("upgrade api ./web --set cpu=200m") == {"quota-object-count"}
+    # Helm then races with the quota controller.
+    assert helm.whatif("upgrade api ./web --set cpu=200m --history-max 2") == (2, {"quota-object-count"})
+
+
+def test_created_namespace_is_refused_without_a_server_side_apply(helm, cluster):
+    namespace = f"{cluster.namespace}-own"
+    write_chart({"namespace": m.manifest("v1", "Namespace", namespace)}, {"replicas": 0})
+    line = f"install api ./web --create-namespace -n {namespace}"
+    assert helm.agrees(line) == ({"helm-refuses"} if helm.is_version_3 else set())
+
+
+def test_config_map_may_hold_one_mebibyte(helm):
+    write_chart(
+        {"big": ACCOUNT.replace("ServiceAccount", "ConfigMap") + 'data: {a: {{ repeat (int .Values.n) "x" }}}'}
+    )
+    assert helm.agrees(f"install api ./web --set n={2**20}") == set()
+    assert helm.agrees(f"upgrade api ./web --set n={2**20 + 1}") == {"apply-rejected"}

@@ -1,16 +1,17 @@
-"""Checks for the objects and hooks of a chart that Helm refuses, cannot delete or waits for in vain."""
+"""Checks for the objects of a chart that Helm refuses, or waits for in vain."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import shlex
+from collections.abc import Callable, Iterator
 from itertools import chain, filterfalse, repeat
 
 from msgspec.structs import replace
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.object_names import ClusterNames
 from kschedctl.errors import Place
 from kschedctl.findings.checks.deploy_tools import (
-    WAVE_DEADLOCK,
     manifests_of,
     mounts_claim,
     release_controllers,
@@ -26,17 +27,15 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import HelmOwner, ObjectNames
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, RELEASE_NAME, Option, helm_owner
+from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, RELEASE_NAME, helm_owner
 from kschedctl.simulation.controllers.release import waits_for_consumer
 from kschedctl.simulation.pvc_binding import resolve_storage_class
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.charts import HelmRun
 from kschedctl.sources.content import CHART_PREFIX
-from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
-from kschedctl.workloads.workload import user_facing_key
 
 WAIT_TIMES_OUT = register(
     "helm-wait-times-out",
@@ -78,11 +77,11 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
         workload_key(obj) for obj, place in _located(manifests_of(settled)) if settled.cached(_chart_test)(obj, place)
     }
     resources = [obj for obj in release.resources if workload_key(obj) in keys]
-    if not (helm and helm.takes_ownership):
+    if not (helm and (helm.takes_ownership or helm.has_passed_dry_run)):
         yield from _foreign_skipped_objects(settled)
         deleted_first = set(map(workload_key, settled.result.api_state.recreated))
         for obj in (obj for obj in resources if workload_key(obj) not in deleted_first):
-            yield from _foreign_object(obj, release, helm)
+            yield from _foreign_object(obj, release, manifests_of(settled))
     if settled.result.succeeds and not (helm and helm.waits is False):
         for obj in resources:
             key = WorkloadKey(obj.kind, *object_key(obj))
@@ -119,6 +118,34 @@ def _located(manifests: ManifestSet) -> Iterator[tuple[TopLevel, Place]]:
     return zip(manifests.objects, chain(manifests.source_locations, repeat(Place())), strict=False)
 
 
+def _without_owner(key: WorkloadKey, evidence: str, manifests: ManifestSet) -> Iterator[Finding]:
+    """Report an object that names no release. An upgrade checks only those that its last revision lacks."""
+    helm = manifests.helm
+    finding = _not_adopted(key, evidence, helm)
+    if helm is None or helm.action == "install":
+        yield finding
+    elif manifests.base_documents:  # they stand for that revision
+        yield from () if _is_in_base(key, manifests) else (finding,)
+    else:
+        command = shlex.join(["helm", "get", "manifest", helm.name, "-n", helm.namespace])
+        yield replace(
+            finding,
+            weight=Weight.UNKNOWN,
+            message=f"{title_of(key)} already exists, and Helm refuses it unless the deployed revision has it",
+            next_step="Save that revision's manifest and pass it as --base. If it lacks the object, give that another "
+            "name in the chart, or deploy with --take-ownership to overwrite the live one",
+            commands=(f"{command} > deployed.yaml",),
+        )
+
+
+def _is_in_base(key: WorkloadKey, manifests: ManifestSet) -> bool:
+    return any(
+        (document["kind"].text, document.at("metadata.name").text) == (key.kind, key.name)
+        and key.namespace in ("", document.at("metadata.namespace").text or manifests.namespace)
+        for document in (Field("", data) for data in manifests.base_documents)
+    )
+
+
 def _not_adopted(key: WorkloadKey, evidence: str, helm: HelmRun | None) -> Finding:
     """Only a run of Helm whose flags are known is certain to lack --take-ownership."""
     finding = OBJECT_EXISTS.finding(
@@ -135,49 +162,54 @@ def _not_adopted(key: WorkloadKey, evidence: str, helm: HelmRun | None) -> Findi
     return replace(finding, instead_of_update=advice)
 
 
-def _other_release(key: WorkloadKey, owner: HelmOwner | None, helm: HelmRun | None) -> Iterator[Finding]:
-    if helm and owner and not helm.owns(owner):
-        name = "/".join(filter(None, (owner.release_namespace, owner.release)))
-        evidence = f"It belongs to the release {name}." if name else f"The live object lacks {RELEASE_NAME}."
-        yield _not_adopted(key, evidence, helm)
+def _other_release(key: WorkloadKey, owner: HelmOwner | None, manifests: ManifestSet) -> Iterator[Finding]:
+    if (helm := manifests.helm) and owner and not helm.owns(owner):
+        if name := "/".join(filter(None, (owner.release_namespace, owner.release))):
+            yield _not_adopted(key, f"It belongs to the release {name}.", helm)
+        else:
+            yield from _without_owner(key, f"The live object lacks {RELEASE_NAME}.", manifests)
 
 
-def _cluster_names(settled: SettledCluster) -> ClusterNames:
+def cluster_names(settled: SettledCluster) -> ClusterNames:
+    """Return what the input shows about the objects that it has only by name."""
     return settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
 
 
-def _skipped_object_key(record: ObjectNames, manifests: ManifestSet) -> WorkloadKey:
+def skipped_object_key(record: ObjectNames, manifests: ManifestSet) -> WorkloadKey:
+    """Return the key of a manifest whose kind is not simulated."""
     kind = record.names[0].partition("/")[0]
+    if manifests.helm and (kind, "", record.name) in (manifests.helm.existing_hooks or ()):  # it is cluster-scoped
+        return WorkloadKey(kind, "", record.name)
     return WorkloadKey(kind, record.metadata.namespace or manifests.namespace, record.name)
 
 
 def _foreign_skipped_objects(settled: SettledCluster) -> Iterator[Finding]:
     """Report the chart's objects that are known only by name, and exist outside of its release."""
     manifests = manifests_of(settled)
-    names = _cluster_names(settled)
+    names = cluster_names(settled)
     for obj in manifests.skipped_objects:
         for record in filterfalse(is_hook, names_of([obj])):
-            key = _skipped_object_key(record, manifests)
+            key = skipped_object_key(record, manifests)
             if not settled.cached(_chart_test)(record, obj.place):
                 continue
             if not names.managed_by_helm.get(key.namespace, {}).get(record.names[0], True):
-                yield _not_adopted(key, f"The live object lacks {'='.join(CHART_LABEL)}.", manifests.helm)
+                yield from _without_owner(key, f"The live object lacks {'='.join(CHART_LABEL)}.", manifests)
             else:
                 owner = names.helm_owners.get(key.namespace, {}).get(record.names[0])
-                yield from _other_release(key, owner, manifests.helm)
+                yield from _other_release(key, owner, manifests)
 
 
-def _foreign_object(obj: TopLevel, release: Release, helm: HelmRun | None) -> Iterator[Finding]:
+def _foreign_object(obj: TopLevel, release: Release, manifests: ManifestSet) -> Iterator[Finding]:
     """Report a manifest whose live object is not of its release. The pods of a custom resource do not show that."""
     live = release.live_object(obj)
     if live is None or not live.metadata.uid or obj.metadata.controller:
         return
     key = WorkloadKey(obj.kind, *object_key(obj))
     if RELEASE_NAME in live.metadata.annotations:
-        yield from _other_release(key, helm_owner(live.metadata.annotations), helm)
+        yield from _other_release(key, helm_owner(live.metadata.annotations), manifests)
     # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
     elif release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items():
-        yield _not_adopted(key, f"The live object lacks {RELEASE_NAME}.", helm)
+        yield from _without_owner(key, f"The live object lacks {RELEASE_NAME}.", manifests)
 
 
 def _unused_claim_findings(
@@ -188,7 +220,9 @@ def _unused_claim_findings(
     api_state.commit_claims()
     helm = manifests_of(settled).helm
     users = [
-        api_state.ownership.owner_chain(pod)[-1] for pod in api_state.pods_in(claim.namespace) if _uses(pod, claim)
+        api_state.ownership.owner_chain(pod)[-1]
+        for pod in api_state.pods_in(claim.namespace)
+        if uses_claim(pod, claim)
     ]
     is_late = any(key in controller.unbound_claims for controller in release_controllers(settled))
     if not users and (is_late or waits_for_consumer(api_state, key)):
@@ -228,95 +262,6 @@ def _is_unbound_until_used(settled: SettledCluster, claim: PersistentVolumeClaim
     return storage_class is not None and storage_class.volume_binding_mode == "WaitForFirstConsumer"
 
 
-@runs_on(SettledCluster)
-def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
-    """Report the hooks that Helm cannot create because they exist, and the PVCs among them that it cannot delete."""
-    manifests = manifests_of(settled)
-    records = list(filter(is_hook, names_of(manifests.skipped_objects)))
-    release = (
-        Release([*manifests.objects, *records], settled.cluster.objects) if records else settled.cached(release_of)
-    )
-    hooks = [*release.pre_hooks, *release.post_hooks] if release.tool is HELM else []
-    for index, hook in enumerate(hooks):
-        key = _skipped_object_key(hook, manifests) if isinstance(hook, ObjectNames) else user_facing_key(hook)
-        earlier_hooks = hooks[:index]
-        exists = _hook_exists(settled, release, hook, earlier_hooks)
-        if exists and not release.deletes_first(hook):
-            yield OBJECT_EXISTS.finding(
-                f"the hook {title_of(key)} still exists from an earlier run",
-                [key],
-                evidence=["Helm 3 fails on it, and Helm 4 does not run it again."],
-                place=manifests.locate_field(key),
-            )
-        elif isinstance(hook, PersistentVolumeClaim):
-            holders = _live_holders(settled, release, hook, earlier_hooks) if exists else []
-            holders += _hooks_outliving(hook, hooks, release)
-            if holders:
-                users = [obj for obj in (*release.resources, *holders) if mounts_claim(obj, key)]
-                yield _undeletable_claim(key, holders[0], manifests, holds_data=any(map(_is_long_running, users)))
-
-
-def _hook_exists(settled: SettledCluster, release: Release, hook: TopLevel, earlier_hooks: Sequence[TopLevel]) -> bool:
-    """Return whether a hook's object exists when Helm reaches the hook."""
-    stays_after_run = not release.has_option(hook, Option.DELETE_SUCCEEDED)
-    if any(earlier_hook is hook for earlier_hook in earlier_hooks):  # its second phase
-        return stays_after_run
-    if not isinstance(hook, ObjectNames):
-        return release.live_object(hook) is not None
-    manifests = manifests_of(settled)
-    key = _skipped_object_key(hook, manifests)
-    if key.kind == "Secret" and stays_after_run:  # Secrets are never listed
-        base_records = [hook] if manifests.base_objects is None else names_of(manifests.base_objects)
-        has_run = any(map(release.live_object, manifests.objects))
-        return has_run and any(record.names == hook.names for record in base_records)
-    return hook.names[0] in _cluster_names(settled).listed(key.namespace)
-
-
-def _live_holders(
-    settled: SettledCluster, release: Release, claim: PersistentVolumeClaim, earlier_hooks: Sequence[TopLevel]
-) -> list[TopLevel]:
-    """Return the cluster's pods and Jobs that still use a PVC after the earlier hooks."""
-    deleted_keys = {workload_key(hook) for hook in earlier_hooks if release.deletes_first(hook)}
-    return [obj for obj in settled.cluster.objects if _uses(obj, claim) and _is_holder(obj, deleted_keys)]
-
-
-def _hooks_outliving(claim: PersistentVolumeClaim, hooks: Sequence[TopLevel], release: Release) -> list[TopLevel]:
-    """Return the hooks that use a PVC, and stay when Helm deletes it after a successful run."""
-    if not release.has_option(claim, Option.DELETE_SUCCEEDED):
-        return []
-    return [hook for hook in hooks if _uses(hook, claim) and not release.has_option(hook, Option.DELETE_SUCCEEDED)]
-
-
-def _is_long_running(user: TopLevel) -> bool:
-    """Return whether the user of a PVC is part of the application, and not a run of a hook."""
-    owner = user.metadata.controller
-    return owner.kind != "Job" if owner else not isinstance(user, Job | Pod)
-
-
-def _undeletable_claim(key: WorkloadKey, holder: TopLevel, manifests: ManifestSet, *, holds_data: bool) -> Finding:
-    # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
-    specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
-    next_step = "Give the hooks that use it the delete policy hook-succeeded, and delete their old runs"
-    if holds_data:
-        next_step = (
-            "Limit the PVC's helm.sh/hook annotation to pre-install, so that an upgrade leaves the PVC alone. "
-            "Installing again would still delete it"
-        )
-    return WAVE_DEADLOCK.finding(
-        f"Helm deletes the hook {title_of(key)}, but {title_of(workload_key(holder))} still uses it",
-        [key],
-        weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
-        place=manifests.locate_field(key),
-        next_step=next_step,
-    )
-
-
-def _is_holder(obj: TopLevel, deleted_keys: set[WorkloadKey]) -> bool:
-    owner = obj.metadata.controller if isinstance(obj, Pod) else None
-    has_run = obj.status.succeeded if isinstance(obj, Job) else isinstance(obj, Pod) and obj.spec.node_name
-    key = WorkloadKey(owner.kind, obj.namespace, owner.name) if owner else workload_key(obj)
-    return bool(has_run) and key not in deleted_keys
-
-
-def _uses(obj: TopLevel, claim: TopLevel) -> bool:
+def uses_claim(obj: TopLevel, claim: TopLevel) -> bool:
+    """Return whether an object is a pod or Job that mounts a PVC."""
     return isinstance(obj, Pod | Job) and mounts_claim(obj, workload_key(claim))

@@ -9,12 +9,14 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import containers_by_path
+from kschedctl.findings.checks.admission import APPLY_REJECTED
 from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
-from kschedctl.findings.wording import agreeing, listed
+from kschedctl.findings.wording import agreeing, listed, title_of
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.field_errors import too_long
 from kschedctl.objects.json_patch import pointer_tokens, replace_op
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.phrases import as_sentence
@@ -22,10 +24,14 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.products.deploy_tools import HELM
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.data_size import MAX_DATA_SIZE
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import record_of
+from kschedctl.workloads.release import hook_events, is_hook
 from kschedctl.workloads.workload import user_facing_key
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
@@ -132,6 +138,24 @@ def removed_versions(applied: AppliedRelease) -> Iterator[Finding]:
                 place=obj.place,
                 next_step=step,
             )
+
+
+@runs_on(AppliedRelease)
+def oversized_data(applied: AppliedRelease) -> Iterator[Finding]:
+    """Report the ConfigMaps and Secrets that exceed the API server's limit. A hook counts if it is known to run."""
+    release = applied.release
+    for obj in (obj for obj in release.skipped_objects if obj.data_size > MAX_DATA_SIZE):
+        record = record_of(obj)
+        if is_hook(record) and not (release.helm and release.helm.hook_events & hook_events(record, HELM)[1]):
+            continue
+        key = WorkloadKey(obj.kind, record.metadata.namespace or release.namespace, record.name)
+        yield APPLY_REJECTED.finding(
+            f"the API server would reject {title_of(key)}: {too_long(MAX_DATA_SIZE)}",
+            [key],
+            evidence=[f"Its values exceed that by {obj.data_size - MAX_DATA_SIZE:,} bytes."],
+            next_step=f"Split it into several {obj.kind}s, or put the large files into an image or a volume",
+            place=obj.place,
+        )
 
 
 @runs_on(AppliedObjects)

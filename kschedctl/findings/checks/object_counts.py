@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REVISION_COUNT, recorded_room
 from kschedctl.apiserver.object_names import ClusterNames
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import DaemonSet, StatefulSet
@@ -21,10 +21,12 @@ from kschedctl.objects.core import ResourceQuota, Service
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import usual_plural
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.references import stored_form
 from kschedctl.objects.wording import describe_command
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
+from kschedctl.sources.charts import HelmRun, RevisionRecord
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -66,6 +68,8 @@ def exhausted_object_counts(settled: SettledCluster) -> Iterator[Finding]:
         for limit in quota.spec.hard:
             objects = by_limit.get((quota.namespace, limit), [])
             room = recorded_room(replace(quota, status=live.status), limit) if objects else None
+            if room and _counts_revisions(settled.release.helm, quota, limit):
+                room -= 1
             if room is not None and (room == 0 or sum(obj.is_new for obj in objects) > room):
                 titles = format_names(list(dict.fromkeys(obj.title for obj in objects)), 1)
                 used = live.status.used.get(limit, "0")
@@ -76,6 +80,49 @@ def exhausted_object_counts(settled: SettledCluster) -> Iterator[Finding]:
                     next_step=f"Ask the quota's owner to raise {limit}, or delete unused objects that it counts",
                     commands=[describe_command(*workload_key(quota))],
                 )
+
+
+@runs_on(SettledCluster)
+def no_room_for_revision(settled: SettledCluster) -> Iterator[Finding]:
+    """Report a quota that refuses the object in which Helm stores a revision, which precedes all manifests."""
+    helm = settled.release.helm if settled.release else None
+    if settled.release is None or helm is None or helm.record is None:
+        return
+    api_state = settled.result.api_state
+    in_release = {workload_key(obj) for obj in settled.release.objects if isinstance(obj, ResourceQuota)}
+    for live in api_state.original.all(ResourceQuota):
+        quota = live if workload_key(live) in in_release else api_state.find(ResourceQuota, live.name, live.namespace)
+        if quota is None:
+            continue
+        quota = replace(quota, status=live.status)
+        for limit in quota.spec.hard:
+            if _counts_revisions(helm, quota, limit) and recorded_room(quota, limit) == 0:
+                yield _refused_revision(helm.record, quota, limit)
+
+
+def _counts_revisions(helm: HelmRun | None, quota: ResourceQuota, limit: str) -> bool:
+    if helm is None or helm.record is None or quota.namespace != helm.namespace:
+        return False
+    return limit.removeprefix("count/") == usual_plural(helm.record.kind)
+
+
+def _refused_revision(record: RevisionRecord, quota: ResourceQuota, limit: str) -> Finding:
+    """`Storage.Create` first prunes a full history, but the quota's status may not show that in time."""
+    used = quota.status.used.get(limit, "0")
+    max_revision_count = parse_quantity(used).value() if record.revision_count is None else record.revision_count
+    may_prune = record.max_history is None or 0 < record.max_history <= max_revision_count
+    pruning = "At --history-max, Helm first deletes an old one, but the quota may notice that too late."
+    return QUOTA_OBJECT_COUNT.finding(
+        f"ResourceQuota {quota.full_name} has no room for the {record.kind} in which Helm stores the new revision",
+        [workload_key(quota)],
+        weight=blocker_if(not may_prune),
+        evidence=[
+            f"It caps {limit} at {quota.spec.hard[limit]}, with {used} used.",
+            pruning if may_prune else "",
+        ],
+        next_step=f"Ask the quota's owner to raise {limit}, or delete unused objects that it counts",
+        commands=[describe_command(*workload_key(quota))],
+    )
 
 
 def _of_read_kinds(release: ManifestSet, before: Store) -> Iterator[_CountedObject]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from kschedctl.gitops.charts.package import ChartFiles, crd_files
+from kschedctl.gitops.charts.package import ChartFiles
 from kschedctl.gitops.documents import get, objects_in, parse
 from kschedctl.gitops.helm import stable_apis
 from kschedctl.objects.kinds import kind_of
@@ -43,9 +43,9 @@ class Capabilities(Struct, frozen=True):
             version, _with_versions([*known, *(f"{api}/" for api in _OTHER_STABLE_VERSIONS)]), is_complete=False
         )
 
-    def with_crds_of(self, files: ChartFiles) -> Capabilities:
+    def with_crds_of(self, crd_files: ChartFiles) -> Capabilities:
         """Add the chart's own `crds/`, which Helm 3 installs before it asks for the APIs."""
-        texts = (content.decode(errors="replace") for content in crd_files(files).values())
+        texts = (content.decode(errors="replace") for content in crd_files.values())
         kinds = [
             f"{get(crd, 'spec.group')}/{get(version, 'name')}/{get(crd, 'spec.names.kind')}"
             for text in texts

@@ -16,7 +16,15 @@ from kschedctl.errors import InputError, Place, UsageError, printable_path
 from kschedctl.gitops.chart_inputs import check_chart
 from kschedctl.gitops.charts.capabilities import Capabilities
 from kschedctl.gitops.charts.options import HelmOptions
-from kschedctl.gitops.charts.package import ChartFiles, default_values, file_of_template, mapping_in, pack, unpack
+from kschedctl.gitops.charts.package import (
+    ChartFiles,
+    crd_files,
+    default_values,
+    file_of_template,
+    mapping_in,
+    pack,
+    unpack,
+)
 from kschedctl.gitops.charts.secrecy import ValueMask
 from kschedctl.gitops.charts.template_edits import Assumptions, edited, template_code
 from kschedctl.gitops.charts.values import UserValues
@@ -34,6 +42,7 @@ _MAX_ERROR_LENGTH: Final = 500
 _NOISE: Final = re.compile(r"(?m)^(?:Use --debug flag|WARNING:|level=|\S+\.go:\d+:|Pulled:|Digest:).*")
 _OWN_FILE: Final = re.compile(r"(?<!\S)\S*/chart-\w+/\w+/(values-\d+|chart\.tgz)")
 _TEMPLATE_LINE: Final = re.compile(r"(?<![^\s(])([^\s(:]+/templates/[^\s:)]+)(?::(\d+))?")
+_DECIDES_SUBCHARTS: Final = re.compile(r"^(charts/[^/]+/)*(Chart|requirements|values)\.yaml$")
 _TIMEOUT_HINT: Final = "If it is only slow, set KSCHEDCTL_RENDER_TIMEOUT to a longer time, such as 30m."
 RENDER_FAILURE: Final = "Helm cannot render the chart"
 
@@ -69,6 +78,7 @@ class ChartClient:
         mask.add_values(dict(flag.split("=", 1) for flag in options.pull_flags if flag.startswith("--password=")))
         self._is_reference = isinstance(chart, ChartReference)
         self._chart = chart.removesuffix(RECURSIVE_SUFFIX)
+        self._enabled_crds: dict[UserValues, ChartFiles] = {}
         self._outputs: dict[str, str | HelmError] = {}
         self.name = mask_credentials(printable_path(self._chart))
         mask.add_chart_text([self.name, *(file.name for file in values.files)])
@@ -139,16 +149,37 @@ class ChartClient:
         if "--skip-crds" not in self.options.render_flags:
             flags.append("--include-crds")  # the gate knows that an upgrade leaves them out, and says so
             if run.action == "install" and self.major_version == 3:
-                capabilities = capabilities.with_crds_of(self.files)
+                capabilities = capabilities.with_crds_of(self.installed_crds(values, capabilities.version))
         files, values = edited(self.files, values, capabilities, assumptions)
         flags += template_arguments(run.name, run.namespace, capabilities.version, capabilities.apis)
         return self.render(["template"], flags, values, self.package if files == self.files else pack(files))
 
+    def installed_crds(self, values: UserValues, kube_version: str) -> ChartFiles:
+        """Return the files that an install applies first, which are those in `crds/` of the enabled charts.
+
+        Conditions, tags and aliases decide which those are. So Helm is asked, with a chart that has only their paths.
+        """
+        crds = {} if "--skip-crds" in self.options.render_flags else crd_files(self.files)
+        if not any(path.startswith("charts/") for path in crds):
+            return crds
+        if values not in self._enabled_crds:
+            outline = {path: content for path, content in self.files.items() if _DECIDES_SUBCHARTS.search(path)}
+            outline |= {path: f"# CRD file {index}.".encode() for index, path in enumerate(crds)}
+            flags = ["--include-crds", f"--kube-version={kube_version}"]
+            output = self.render_as_is(["template"], flags, values, pack(outline))
+            enabled = (path for index, path in enumerate(crds) if f"# CRD file {index}." in output)
+            self._enabled_crds[values] = {path: crds[path] for path in enabled}
+        return self._enabled_crds[values]
+
     def render(self, command: Sequence[str], flags: Sequence[str], values: UserValues, package: bytes) -> str:
-        """Run a command that takes a chart and its values."""
+        """Run a command that takes a chart and its values, with the user's flags for rendering."""
+        return self.render_as_is(command, [*flags, *self.options.render_flags], values, package)
+
+    def render_as_is(self, command: Sequence[str], flags: Sequence[str], values: UserValues, package: bytes) -> str:
+        """Run such a command without those flags, since a post-renderer must not see a chart that is made up."""
         with self.calling() as (programs, directory):
             (directory / "chart.tgz").write_bytes(package)
-            arguments = [*command, str(directory / "chart.tgz"), *flags, *self.options.render_flags]
+            arguments = [*command, str(directory / "chart.tgz"), *flags]
             return self.run(programs, [*arguments, *values.arguments(directory)], RENDER_FAILURE)
 
     def show_names_in(self, manifests: str) -> None:
@@ -174,6 +205,8 @@ class ChartClient:
         with tempfile.TemporaryDirectory(prefix="chart-") as scratch:
             # In debug mode, Helm prints the values and the manifests along with an error.
             environment = {**self.options.environment, "HELM_DEBUG": "false"}
+            if not (self.options.command and self.options.command.asks_cluster):
+                environment.pop("HELM_DRIVER", None)  # even `helm template` would connect to a database
             options = RenderOptions(
                 root=Path.cwd(),
                 paths=(),

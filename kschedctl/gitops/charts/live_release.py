@@ -15,13 +15,15 @@ from msgspec.structs import replace
 from kschedctl.errors import InputError
 from kschedctl.gitops.charts.client import RENDER_FAILURE, ChartClient, HelmError
 from kschedctl.gitops.charts.options import RESET_VALUES
-from kschedctl.gitops.charts.package import crd_files
+from kschedctl.gitops.charts.package import ChartFiles, pack
 from kschedctl.gitops.charts.values import UserValues, ValuesFile
 from kschedctl.gitops.documents import Object, split_documents
 from kschedctl.sources.charts import HelmRun
 
 _UNKNOWN_KIND: Final = re.compile("no matches for kind|ensure CRDs are installed first")
 _REFUSAL: Final = re.compile("cannot be imported|unable to build kubernetes objects|error validating|no matches for")
+_UNSERVED_GROUP: Final = re.compile("could not find the requested resource")
+_PROBE_CHART: Final = b"{apiVersion: v2, name: probe, version: 1.0.0}"
 _MENTIONS_LOOKUP: Final = re.compile(r"\blookup\b")
 _STATEMENT_OF_NAMES: Final = re.compile(
     r'[A-Z]\w+ "[-.:a-z0-9]+" in namespace "[-a-z0-9]*" exists and cannot be imported into the current release'
@@ -66,6 +68,7 @@ class LiveRelease:
         self._client = client
         self._target = [f"--namespace={namespace}", "--", name]
         self._dry_runs: dict[str, DryRun] = {}
+        self._existence: dict[tuple[str, ...], bool | None] = {}
         self._deployed_text = ""
         try:
             output = self._read("history", "--output=json")
@@ -155,21 +158,31 @@ class LiveRelease:
             return client.message_in(offline_error.output) != client.message_in(output)
         return True
 
-    def manifests(self, run: HelmRun, dry_run: DryRun) -> str:
-        """Return the objects of a dry run as `helm template` prints them."""
+    def manifests(self, dry_run: DryRun, crds: ChartFiles) -> str:
+        """Return the objects of a dry run and some files of `crds/`, as `helm template` prints them."""
         flags = self._client.options.render_flags
-        has_crds = run.action == "install" and "--skip-crds" not in flags
         sources = [
             (f"{self._client.metadata.get('name')}/{path}", document)
-            for path, content in (crd_files(self._client.files) if has_crds else {}).items()
+            for path, content in crds.items()
             for document in split_documents(content.decode(errors="replace"))
         ]
         sources += [] if "--no-hooks" in flags else [(hook.path, hook.manifest) for hook in dry_run.hooks or ()]
         return dry_run.manifest + "".join(f"\n---\n# Source: {path}\n{text}\n" for path, text in sources)
 
-    def lacks_own_crds(self, run: HelmRun, error: HelmError) -> bool:
-        """Return whether a dry run may have failed only because it does not install `crds/`."""
-        return run.action == "install" and bool(_UNKNOWN_KIND.search(error.output) and crd_files(self._client.files))
+    def exists(self, api_version: str, kind: str, namespace: str, name: str) -> bool | None:
+        """Return whether an object of any kind exists, or None if Helm cannot read it. Only that is printed."""
+        key = (api_version, kind, namespace, name)
+        if key not in self._existence:
+            arguments = " ".join(json.dumps(text, ensure_ascii=False) for text in key)
+            template = f"# exists: {{{{ not (empty (lookup {arguments})) }}}}"
+            probe = pack({"Chart.yaml": _PROBE_CHART, "templates/probe.yaml": template.encode()})
+            try:
+                output = self._client.render_as_is(["template"], ["--dry-run=server"], UserValues(), probe)
+            except HelmError as error:
+                self._existence[key] = False if _UNSERVED_GROUP.search(error.output) else None
+            else:
+                self._existence[key] = "# exists: true" in output
+        return self._existence[key]
 
     def _read(self, *command: str) -> str:
         with self._client.calling() as (programs, _):
@@ -178,6 +191,11 @@ class LiveRelease:
             except HelmError as error:
                 error.hint = "Helm must be allowed to list the Secrets of the namespace. Or pass a snapshot with -c."
                 raise
+
+
+def lacks_kind(error: HelmError) -> bool:
+    """Return whether a dry run has failed on a kind that is not served. It does not install `crds/`."""
+    return bool(_UNKNOWN_KIND.search(error.output))
 
 
 def is_refusal(error: HelmError) -> bool:

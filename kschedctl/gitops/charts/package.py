@@ -23,6 +23,10 @@ ChartFiles = Mapping[str, bytes]
 """The content by path in the chart. Packaged subcharts are directories like any other."""
 
 
+class _TooLargeError(Exception):
+    """A package exceeds the limit."""
+
+
 def unpack(package: bytes, name: str) -> ChartFiles:
     """Return the files of a package.
 
@@ -34,19 +38,27 @@ def unpack(package: bytes, name: str) -> ChartFiles:
     try:
         for path, content in _members(package, "", depth=0):
             if (size := size + len(content)) > _MAX_BYTES:
-                raise tarfile.ReadError
+                raise _TooLargeError
             files[path] = content
+    except _TooLargeError:
+        problem = f"it unpacks to more than {_MAX_BYTES // 2**20} MiB, which is Helm's limit"
+        hint = "List the files that the templates do not read in .helmignore."
+        raise InputError(f"cannot unpack this chart: {problem}", place=Place(name), hint=hint) from None
     except (OSError, EOFError, zlib.error, tarfile.TarError):
         files = {}
     if "Chart.yaml" not in files:
-        raise InputError("cannot unpack this chart", place=Place(name), hint="Check it with helm lint.")
+        problem = "its archive, or that of a subchart, is damaged or incomplete"
+        hint = "Download or package the chart again, and check it with helm lint."
+        raise InputError(f"cannot unpack this chart: {problem}", place=Place(name), hint=hint)
     return files
 
 
 def _members(package: bytes, directory: str, depth: int) -> Iterator[tuple[str, bytes]]:
     with gzip.open(BytesIO(package)) as compressed:
         unpacked = compressed.read(_MAX_BYTES + 1)
-    if len(unpacked) > _MAX_BYTES or depth > _MAX_NESTED_ARCHIVES:
+    if len(unpacked) > _MAX_BYTES:
+        raise _TooLargeError
+    if depth > _MAX_NESTED_ARCHIVES:
         raise tarfile.ReadError
     with tarfile.open(fileobj=BytesIO(unpacked), mode="r:") as archive:
         for member in archive:
@@ -120,5 +132,5 @@ def file_of_template(files: ChartFiles, template: str) -> str | None:
 
 
 def crd_files(files: ChartFiles) -> dict[str, bytes]:
-    """Return what an install applies before it renders anything."""
+    """Return the files in `crds/`, of the chart and of all subcharts."""
     return {path: files[path] for path in files if re.fullmatch(r"(charts/[^/]+/)*crds/.*\.(ya?ml|json)", path)}

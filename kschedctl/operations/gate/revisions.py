@@ -18,6 +18,7 @@ from kschedctl.errors import InputError, KschedError, Place, problems_of
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.manifests import read_manifests
+from kschedctl.sources.charts import RenderedChart
 from kschedctl.sources.content import KUSTOMIZE_PREFIX, RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
 from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, raise_all
 from kschedctl.sources.misplaced_inputs import RENDER_HINTS
@@ -98,7 +99,9 @@ def read_revisions(
         raise InputError(error.message, place=error.place, hint=hint) from error
     shared_problems = [problem for _, problem in shared]
     raise_all(shared_problems if _is_blank(release) else [])
-    return Revisions(release, base, base_error, shared_problems)
+    # Only the run is added. Helm's marks on the objects would make each of them differ from the base.
+    helm = next((path.run for path in release_paths if isinstance(path, RenderedChart)), None)
+    return Revisions(replace(release, helm=helm), base, base_error, shared_problems)
 
 
 class _Files:

@@ -3,22 +3,28 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
 
 from kschedctl.findings.checks.charts import HELM_REFUSES
+from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
 from kschedctl.findings.finding import Finding
+from kschedctl.findings.wording import titles_of
 from kschedctl.gitops.charts.client import HelmError
-from kschedctl.gitops.charts.live_release import LiveRelease, is_refusal
+from kschedctl.gitops.charts.live_release import LiveRelease, is_refusal, lacks_kind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES, HelmCommand
+from kschedctl.gitops.charts.package import ChartFiles
 from kschedctl.gitops.charts.values import UserValues
+from kschedctl.gitops.documents import Object
+from kschedctl.objects.kinds import kind_of
 from kschedctl.operations.gate.charts.offline import OfflinePlanner
 from kschedctl.operations.gate.charts.plan import ChartPlan, Variant
 from kschedctl.operations.gate.charts.target import ChartTarget
-from kschedctl.operations.gate.charts.traces import rendered_objects
-from kschedctl.sources.charts import HelmAction
+from kschedctl.operations.gate.charts.traces import is_created_without_deletion, rendered_objects
+from kschedctl.sources.charts import HelmAction, HelmRun
+from kschedctl.workloads import WorkloadKey
 
 
 class LivePlanner:
@@ -56,22 +62,45 @@ class LivePlanner:
         except HelmError as error:
             if not (findings or is_refusal(error)):
                 raise
-            if not (findings or self._release.lacks_own_crds(run, error)):
+            if not (findings or (lacks_kind(error) and self._installed_crds(values))):
                 findings.append(_failed_dry_run(error))
             plan = OfflinePlanner(self._target, values).plan_of(self.action)
             return ChartPlan(plan.variants, [*findings, *plan.findings])
-        manifests = self._release.manifests(run, dry_run)
-        chart = self._target.rendered(self.action, manifests)
+        manifests = self._release.manifests(dry_run, self._installed_crds(values))
+        rendered = rendered_objects(manifests, run.namespace)
         if dry_run.apply_method and self._command.is_server_side is None:
-            chart.run = replace(run, is_server_side=dry_run.apply_method == "ssa")
+            run = replace(run, is_server_side=dry_run.apply_method == "ssa")
+        hook_existence = self._hook_existence(run, rendered)
+        findings += _unread_hook_findings([key for key, exists in hook_existence.items() if exists is None])
+        chart = self._target.rendered(self.action, manifests)
+        chart.run = replace(
+            run,
+            record=run.record and replace(run.record, revision_count=len(self._release.history)),
+            has_passed_dry_run=True,
+            existing_hooks=frozenset(key for key, exists in hook_existence.items() if exists),
+        )
         if self.action == "install":
             return ChartPlan([Variant(chart)], findings)
         chart.stored = self._stored_manifest.encode()
-        rendered = rendered_objects(manifests, run.namespace)
         stored = rendered_objects(self._stored_manifest, run.namespace).keys()
         hooks = [key for key in self._target.traces.turned_into_hooks(rendered) if key in stored]
         findings += self._target.hook_findings(hooks)
         return ChartPlan([Variant(chart, self._target.traces.live_objects(stored - rendered.keys()))], findings)
+
+    def _installed_crds(self, values: UserValues) -> ChartFiles:
+        if self.action == "upgrade":
+            return {}
+        return self._target.client.installed_crds(values, self._target.capabilities.version)
+
+    def _hook_existence(self, run: HelmRun, rendered: dict[WorkloadKey, Object]) -> dict[WorkloadKey, bool | None]:
+        """Look up the hooks that Helm fails to create if they exist. A dry run skips hooks."""
+        if run.is_server_side:
+            return {}
+        return {
+            key: self._release.exists(str(obj["apiVersion"]), key.kind, key.namespace or run.namespace, key.name)
+            for key, obj in rendered.items()
+            if is_created_without_deletion(obj, run) and not kind_of(str(obj["apiVersion"]), key.kind)
+        }
 
     @cached_property
     def _stored_manifest(self) -> str:
@@ -93,6 +122,15 @@ class LivePlanner:
                 next_step="Wait for that operation. If it was interrupted, roll the release back",
                 commands=[shlex.join(["helm", "history", self._target.name, "-n", self._target.namespace])],
             )
+
+
+def _unread_hook_findings(keys: Sequence[WorkloadKey]) -> Iterator[Finding]:
+    if keys:
+        yield HISTORY_UNKNOWN.finding(
+            f"Helm cannot read the hook {titles_of(keys)}, and fails on it if it is left from an earlier run",
+            keys,
+            next_step="Add before-hook-creation to its helm.sh/hook-delete-policy",
+        )
 
 
 def _failed_dry_run(error: HelmError) -> Finding:

@@ -56,7 +56,7 @@ class ChartSession:
         plan = self._live.plan(values) if self._live else OfflinePlanner(self.target, values, has_base=has_base).plan()
         expected = plan.variants[0].manifests
         self.action = expected.run.action
-        plan.findings += self.target.namespace_findings(expected.content.decode())
+        plan.findings += self.target.namespace_findings(expected)
         return plan
 
     def objects(self, changes: Sequence[ValueChange]) -> dict[WorkloadKey, Object] | None:

@@ -23,13 +23,19 @@ from kschedctl.gitops.charts.values import UserValues
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate.charts.traces import ReleaseTraces, rendered_objects
+from kschedctl.operations.gate.charts.traces import ReleaseTraces, is_rendered_hook, rendered_objects
 from kschedctl.reports.model import API_VERSION
-from kschedctl.sources.charts import HelmAction, HelmRun, RenderedChart
+from kschedctl.sources.charts import HelmAction, HelmRun, RenderedChart, RevisionRecord
 from kschedctl.sources.content import CHART_PREFIX
 from kschedctl.workloads import WorkloadKey
 
 _VERSION: Final = r"v?\d+\.\d+\.\d"
+_CREATED_NAMESPACE: Final = "# The namespace of --create-namespace"
+_RECORD_KINDS: Final = {
+    **dict.fromkeys(("", "secret", "secrets"), "Secret"),
+    **dict.fromkeys(("configmap", "configmaps"), "ConfigMap"),
+}
+"""By the value of HELM_DRIVER, as in `Configuration.Init`."""
 
 
 class ChartTarget:
@@ -82,8 +88,17 @@ class ChartTarget:
     def run_of(self, action: HelmAction) -> HelmRun:
         """Return how Helm applies the release. In Helm 4, an upgrade keeps the kind of apply of the last revision."""
         is_server_side = False if self.client.major_version == 3 else True if action == "install" else None
-        run = HelmRun(name=self.name, namespace=self.namespace, action=action, is_server_side=is_server_side)
-        if (command := self.client.options.command) is None:
+        command = self.client.options.command
+        record_kind = _RECORD_KINDS.get(self.client.options.environment.get("HELM_DRIVER", ""))
+        max_history = 0 if action == "install" else command.max_history if command else None
+        run = HelmRun(
+            name=self.name,
+            namespace=self.namespace,
+            action=action,
+            is_server_side=is_server_side,
+            record=RevisionRecord(record_kind, max_history) if record_kind else None,
+        )
+        if command is None:
             return run
         return replace(
             run,
@@ -106,20 +121,34 @@ class ChartTarget:
         exists = any(type(obj) is Namespace and obj.name == self.namespace for obj in self._cluster.objects)
         if self.client.options.create_namespace and not (exists or self._has_namespace(manifests)):
             metadata = {"name": self.namespace, "labels": {"name": self.namespace}}
-            manifests += f"\n---\n{json.dumps({'apiVersion': 'v1', 'kind': 'Namespace', 'metadata': metadata})}\n"
+            document = json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+            manifests += f"\n---\n{_CREATED_NAMESPACE}\n{document}\n"
         chart.content = manifests.encode()
         return chart
 
     def _has_namespace(self, manifests: str) -> bool:
         return WorkloadKey("Namespace", "", self.namespace) in rendered_objects(manifests, self.namespace)
 
-    def namespace_findings(self, manifests: str) -> Iterator[Finding]:
+    def namespace_findings(self, chart: RenderedChart) -> Iterator[Finding]:
         """Report a namespace that only the chart has. Helm stores its release there before it applies anything."""
-        if self.traces.lacks_namespace and not self.client.options.create_namespace and self._has_namespace(manifests):
+        if not self.traces.lacks_namespace:
+            return
+        key = WorkloadKey("Namespace", "", self.namespace)
+        manifests = chart.content.decode().partition(_CREATED_NAMESPACE)[0]
+        if (namespace := rendered_objects(manifests, self.namespace).get(key)) is None:
+            return
+        if not self.client.options.create_namespace:
             yield HELM_REFUSES.finding(
                 f"Helm cannot store {self.title}, because namespace {self.namespace} does not exist yet",
-                [WorkloadKey("Namespace", "", self.namespace)],
+                [key],
                 next_step="Leave the Namespace out of the chart, and add --create-namespace",
+            )
+        elif chart.run.is_server_side is False and not is_rendered_hook(namespace):
+            yield HELM_REFUSES.finding(
+                f"Helm creates namespace {self.namespace} for --create-namespace, and then fails on the chart's own",
+                [key],
+                evidence=["Only a server-side apply, as in Helm 4, accepts a Namespace that exists by then."],
+                next_step="Leave the Namespace out of the chart",
             )
 
     def name_in_use(self) -> Finding:

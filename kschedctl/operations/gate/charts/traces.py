@@ -43,6 +43,16 @@ def is_rendered_hook(obj: Object) -> bool:
     return any(annotation in get(obj, "metadata.annotations", {}) for annotation in HELM.hooks)
 
 
+def is_created_without_deletion(obj: Object, run: HelmRun) -> bool:
+    """Return whether a rendered object is a hook that runs, and whose delete policy leaves an earlier one in place."""
+    annotations = get(obj, "metadata.annotations", {})
+    events, policies = (
+        {word.strip() for word in str(annotations.get(key) or "").lower().split(",")} - {""}
+        for key in ("helm.sh/hook", "helm.sh/hook-delete-policy")
+    )
+    return bool(events & run.hook_events and policies and "before-hook-creation" not in policies)
+
+
 def owned_secrets(rendered: dict[WorkloadKey, Object]) -> set[WorkloadKey]:
     """Return the Secrets that Helm deletes if the next revision lacks them."""
     return {
