@@ -19,6 +19,7 @@ from kschedctl.advice.control_plane import changes_or_copies, spared_nodes
 from kschedctl.advice.definitions import change_target
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import Failures
+from kschedctl.advice.sampled_cuts import cuts_below_usage
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import is_pod_deletion
 from kschedctl.causes.comparisons.nodes import compare_labels
@@ -354,6 +355,8 @@ def with_observed_harms(trials: Trials, new_steps: Steps, *, before: Failures, a
         victims = _victims(step, result_after) - {eviction.victim for eviction in objects_before.evictions}
         losses = added_losses([*earlier, *rated_steps], step.changes, definitions, sorted(victims))
         step = replace(step, losses=step.losses | losses)
+        if cuts_below_usage([*earlier, *rated_steps], step.changes, definitions):
+            step = replace(step, risk=Risk.DISRUPTIVE)
         if step.harms or step.is_assumed:
             rated_steps.append(step)
         else:

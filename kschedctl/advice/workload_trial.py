@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from kschedctl.advice.harms import judged
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.question import FailedSimulation, PodToFix
+from kschedctl.advice.sampled_cuts import cuts_below_usage
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import change_step
 from kschedctl.causes.changes.rollouts import without_surge
@@ -89,6 +90,8 @@ class WorkloadTrial:
         if (step := self.step(fix)) is None:
             return fix
         losses = fix.steps[0].losses | added_losses(self._earlier, step.changes, self._definitions)
+        if cuts_below_usage(self._earlier, step.changes, self._definitions):
+            fix = replace(fix, trial_risk=Risk.DISRUPTIVE)
         return replace(fix, steps=(replace(fix.steps[0], losses=losses), *fix.steps[1:]))
 
     def confirm(self, fix: CandidateFix) -> CandidateFix | None:

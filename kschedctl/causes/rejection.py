@@ -320,7 +320,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def alternative(self) -> str:
         """See `BlockCause.alternative`."""
         return self.origin.alternative or next(
-            (fact.alternative for fact in self.surroundings if fact.alternative), ""
+            (fact.alternative for fact in (*self.remarks, *self.surroundings) if fact.alternative), ""
         )
 
     def last_resorts(self) -> Sequence[LastResort]:

@@ -409,6 +409,9 @@ class SettledCluster(Subject, frozen=True):
         evicts_from_export = result.api_state.has_requested_evictions and not all(
             node.metadata.is_handwritten for node in result.api_state.loaded.nodes
         )
+        drains = isinstance(result, DrainSimulation) or any(isinstance(change, DrainNodes) for change in spec.changes)
+        if (drains or drains_pool) and not extra_scope.shrinks:  # a plan passes all its rounds together
+            yield MovedPods([result])
         is_resizing = bool(result.simulator.informer.resizing_pods)
         yield CreatedPods(
             self.cluster,
@@ -460,6 +463,12 @@ class DrainedNodes(Subject, frozen=True):
     result: DrainSimulation
     timeout: float | None = None
     skip_wait_seconds: int = 0
+
+
+class MovedPods(Subject, frozen=True):
+    """Simulations that drain nodes, of which each starts where the one before has ended."""
+
+    results: Sequence[SimulationResult]
 
 
 class RepeatedQuestion(Subject, frozen=True):

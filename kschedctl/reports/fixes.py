@@ -80,6 +80,7 @@ class RemedyChange(ReportObject, frozen=True, kw_only=True):
     edits: Annotated[list[ManifestEdit], doc("The edits of manifests that make it.")] = []
     further_commands: Annotated[list[str], doc("If it has `edits`: the commands that are needed as well.")] = []
     losses: Annotated[list[ChangeLoss], doc("What it gives up, the worst first.")] = []
+    usage: Annotated[list[str], doc("The sampled usage for the requests that it lowers, in sentences.")] = []
 
 
 class FixPlacement(ReportObject, frozen=True, kw_only=True):

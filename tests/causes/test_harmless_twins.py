@@ -37,6 +37,7 @@ WITHOUT_CLAIM = {
     "disabled_preemption",
     "explicit_request",
     "failing_agents",
+    "idle_neighbor",
     "largest_consumer",
     "port_daemon_set",
     "with_claim_holders",

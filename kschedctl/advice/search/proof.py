@@ -18,6 +18,7 @@ from kschedctl.advice.fix import Bearing, Fix, FixReach
 from kschedctl.advice.losses import added_losses
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.question import NO_BETTER, STILL_FAILS, FailedSimulation, FixOutcome, PodToFix
+from kschedctl.advice.sampled_cuts import sampled_cuts, usage_notes
 from kschedctl.advice.sources.pdb_steps import PdbTrial
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.nodes.taint_fixes import DRAINED_COST_FACTOR
@@ -247,7 +248,7 @@ def pdb_fix(trial: PdbTrial, definitions: Definitions) -> Fix:
 
 
 def with_losses(fix: Fix) -> Fix:
-    """Return a fix in which each step has what it loses beyond the steps before it."""
+    """Return a fix in which each step has what it loses beyond the steps before it, and the usage that it cuts."""
     if fix.definitions is None or fix.reach is FixReach.FAILED:
         return fix  # The parts of a combined fix have their losses, and a failed fix is not shown.
     steps: list[ChangeStep] = []
@@ -256,5 +257,7 @@ def with_losses(fix: Fix) -> Fix:
         losses = step.losses | added_losses(steps, step.changes, fix.definitions, victims)
         stops_victims = step.kind is FixKind.PRIORITY and any(loss.kind is LossKind.OUTAGE for loss in losses)
         risk = Risk.DISRUPTIVE if stops_victims or any(loss.destroys_data for loss in losses) else step.risk
-        steps.append(replace(step, losses=losses, risk=risk))
+        cuts = sampled_cuts(steps, step.changes, fix.definitions)
+        risk = Risk.DISRUPTIVE if any(cut.is_disruptive for cut in cuts) else risk
+        steps.append(replace(step, losses=losses, risk=risk, usage_notes=usage_notes(cuts)))
     return replace(fix, steps=tuple(steps))

@@ -26,7 +26,7 @@ from kschedctl.causes.headline import Offer
 from kschedctl.causes.nodes import cordons, missing_nodes, node_selection
 from kschedctl.causes.pods import awaited_pods, daemon_sets, jobs, other_pods, preemptors
 from kschedctl.causes.pools import autoscalers, failed_launches, scale_up
-from kschedctl.causes.resources import default_requests, shortages
+from kschedctl.causes.resources import default_requests, idle_neighbors, shortages
 from kschedctl.causes.volumes import (
     binding_mode,
     claims,
@@ -63,6 +63,7 @@ EXPLAINERS: Final[list[Callable[[PodFacts], Iterator[Offer]]]] = [
     scale_up.no_scale_up,
     autoscalers.autoscaler_outage,
     preemptors.past_preemption,
+    idle_neighbors.idle_neighbor,
 ]
 """Each function offers why the symptom arose or lasts, such as why no node comes. They are listed by precedence."""
 

@@ -33,6 +33,7 @@ class ChangeStep(StepDescription, frozen=True):
         scaled: The workload that gets more replicas, if any.
         origin: The candidates that `text` joins, with their test, if the step was found for one pod.
         purpose: What new nodes are for, such as `all pods to fit`. Reports say that if they follow another step.
+        usage_notes: A sentence on what the pods use, for each request that the step lowers.
     """
 
     # These two fields are repeated so that they can be passed by position.
@@ -45,6 +46,7 @@ class ChangeStep(StepDescription, frozen=True):
     scaled: WorkloadKey | None = None
     origin: CandidateFix | None = None
     purpose: str = ""
+    usage_notes: tuple[str, ...] = ()
 
     @property
     def instructions(self) -> tuple[StepDescription, ...]:

@@ -110,7 +110,7 @@ def _with_removals(subject: ScreenSubject, report: Consolidation) -> ScreenSubje
 
 def _is_placement_in_doubt(report: Consolidation) -> bool:
     """Return whether it is in doubt which nodes can go. That finding then has the next step."""
-    codes = ("right-size-placement", "not-fully-checked")
+    codes = ("right-size-placement", "not-fully-checked", "node-memory-usage")
     return any(caveat.code in codes and caveat.is_open for caveat in report.cluster.caveats)
 
 

@@ -33,7 +33,7 @@ _ASSUMPTIONS: Final = {
 def step_of_fix(fix: FixReport, scope: str = "") -> NextStep:
     """Return the instructions of a fix with the commands and edits that were tested. See `proof_label` for `scope`."""
     actions = [_action(step, fix) for step in fix.steps]
-    limits = list(proof_limits(fix))
+    limits = [*(sentence for step in fix.steps for sentence in step.usage), *proof_limits(fix)]
     approach = Approach.of(fix.kinds[0], is_disruptive=fix.risk == "disruptive") if fix.kinds else None
     only_preempts = approach is Approach.PREEMPTION and len(fix.steps) == 1
     if only_preempts or fix.kinds in ([FixKind.UNCORDON], [FixKind.WORKAROUND]):

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.usage import SAMPLED_RESOURCES, sample_timestamp
 from kschedctl.reports.cause.build import blocked_report, cause_report
 from kschedctl.reports.overview.model import (
     CapacityTrend,
@@ -18,12 +19,14 @@ from kschedctl.reports.overview.model import (
     PoolNodeLoss,
     PoolOverview,
     PoolTrend,
+    PoolUsage,
     RequestGrowth,
     UsableRoom,
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.limits import autoscaler_limit
 from kschedctl.whatif.growth.pools import (
@@ -39,6 +42,7 @@ from kschedctl.whatif.growth.room import MeasuredRoom, measure_room
 from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
 from kschedctl.whatif.growth.usable_nodes import CrowdedNode
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.usage import estimated_usage, sample_of
 from kschedctl.workloads.workload import WorkloadKey
 
 
@@ -107,6 +111,21 @@ def pool_report(
         role=pool.role,
         node_names=sorted(pool.nodes),
         request_growth=_request_growth(cluster, pool, room, node_loss),
+        usage=_pool_usage(settled.session, pool.nodes),
+    )
+
+
+def _pool_usage(session: Session, nodes: Collection[str]) -> PoolUsage | None:
+    records = pods_on(session.cluster, nodes) if session.samples else ()
+    pods = [(record, sample_of(session, record)) for record in records]
+    if not (times := [sample.time for _, sample in pods if sample]):
+        return None
+    return PoolUsage(
+        used={
+            name: sum(estimated_usage(record, sample, name) for record, sample in pods) for name in SAMPLED_RESOURCES
+        },
+        sampled_at=sample_timestamp(min(times)),
+        unsampled_pods=len(pods) - len(times),
     )
 
 

@@ -116,6 +116,14 @@ class LargestPod(ReportObject, frozen=True, kw_only=True):
     requests: Annotated[dict[str, int], doc("Cpu in millicores, memory in bytes, accelerators as counts.")]
 
 
+class PoolUsage(ReportObject, frozen=True, kw_only=True):
+    """What a pool's pods use, according to one sample of the metrics API."""
+
+    used: Annotated[dict[str, int], doc("Millicores of cpu and bytes of memory.")]
+    sampled_at: Annotated[str, doc("The time of the oldest sample (RFC 3339).")]
+    unsampled_pods: Annotated[int, doc("Its pods without a sample, which count at their requests.")]
+
+
 class PoolOverview(ReportObject, frozen=True, kw_only=True):
     """Schedulable nodes that the same pods can use."""
 
@@ -146,6 +154,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     role: Annotated[str, _ROLE] = ""
     node_names: Annotated[list[str], doc("Its nodes. Empty in reports of earlier releases.")] = []
     request_growth: Annotated[RequestGrowth | None, doc("Null if the pool has no pods to copy.")] = None
+    usage: Annotated[PoolUsage | None, doc("Null if none of its pods has a sample.")] = None
 
     @property
     def fullest(self) -> str:

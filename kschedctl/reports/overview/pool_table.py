@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
 from kschedctl.objects.phrases import plural
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.objects.usage import sampled_at
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.reports.layout.output_media import UNLIMITED
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder, TonedCell
@@ -39,11 +41,14 @@ def pool_table(report: CapacityOverview) -> Table:
     for resource in dict.fromkeys([*MAIN_RESOURCES, *fullest, *accelerators]):
         long_title = f"{'CPU' if resource == 'cpu' else resource_title(resource)} requested"
         table.add(Column(column_title(resource), CellKind.NUMBER, long_title), partial(_share, resource))
+        if resource in MAIN_RESOURCES and any(pool.usage for pool in pools):
+            long_title = long_title.replace("requested", "used")
+            table.add(Column("used", CellKind.NUMBER, long_title), partial(_used_share, resource))
     if any(pool.node_loss for pool in pools):  # reports of earlier releases have neither column
         title = "room now" if any(pool.can_add_nodes for pool in pools) else "usable room"
         table.add(Column(title), partial(_room, report))
         table.add(Column("node loss"), _node_loss)
-    notes = [*pending_notes(report), *_notes(report)]
+    notes = [*_usage_notes(pools), *pending_notes(report), *_notes(report)]
     if any(map(_has_percent, pools)):
         notes.insert(0, "In parentheses: about how much the pool's requests can grow.")
     return Table(table.columns, table.rows, "pool", UNLIMITED, notes)
@@ -57,6 +62,19 @@ def _share(resource: str, pool: PoolOverview) -> TonedCell | str:
     if (load := pool.resources.get(resource)) is None:
         return ""
     return TonedCell(f"{load.share:.0%}", Tone.MIXED if load.share >= HIGH_SHARE else Tone.PLAIN)
+
+
+def _used_share(resource: str, pool: PoolOverview) -> str:
+    load = pool.resources.get(resource)
+    return f"{pool.usage.used[resource] / load.allocatable:.0%}" if pool.usage and load and load.allocatable else "-"
+
+
+def _usage_notes(pools: Sequence[PoolOverview]) -> Iterator[str]:
+    if usages := [pool.usage for pool in pools if pool.usage]:
+        time = min(int(epoch_seconds(usage.sampled_at) or 0) for usage in usages)
+        yield f"Usage was {sampled_at(time)}, and shows no peaks."
+        if count := sum(usage.unsampled_pods for usage in usages):
+            yield f"It counts {plural(count, 'pod')} without a sample at {'its' if count == 1 else 'their'} requests."
 
 
 def _room(report: CapacityOverview, pool: PoolOverview) -> TonedCell:

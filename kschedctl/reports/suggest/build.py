@@ -12,6 +12,7 @@ from kschedctl.advice.change_commands import commands_of_change, commands_of_ste
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.advice.fix import Bearing, Fix
 from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.advice.sampled_cuts import MAX_USAGE_NOTES
 from kschedctl.advice.workload_changes import merged_changes
 from kschedctl.causes.base import named
 from kschedctl.causes.owners import deployment_source
@@ -135,6 +136,7 @@ def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
             risk=highest_risk([first, step]),
             consequence=first.effect if step.effect in first.effect else join_sentences(first.effect, step.effect),
             losses=first.losses | step.losses,
+            usage_notes=(*first.usage_notes, *step.usage_notes),
         )
         earlier_instructions += f", {lower_first(step.text)}"
     return joined
@@ -274,7 +276,13 @@ def _step_report(
         edits=edits,
         losses=_losses(steps),
         further_commands=cluster_commands if edits else [],
+        usage=_usage_notes(steps),
     )
+
+
+def _usage_notes(steps: Sequence[ChangeStep]) -> list[str]:
+    riskiest_first = sorted(steps, key=lambda step: -highest_risk([step]))
+    return list(dict.fromkeys(note for step in riskiest_first for note in step.usage_notes))[:MAX_USAGE_NOTES]
 
 
 def _has_stand_in(step: ChangeStep) -> bool:

@@ -12,6 +12,7 @@ from tests.support.check_cases import (
     releases,
     served_kinds,
     starts,
+    usage,
 )
 
 CASES = (
@@ -26,5 +27,6 @@ CASES = (
     | releases.CASES
     | served_kinds.CASES
     | starts.CASES
+    | usage.CASES
 )
 """By check id and name: the weights of the expected findings, and the case."""

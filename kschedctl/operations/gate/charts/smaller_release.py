@@ -8,10 +8,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.advice.sampled_cuts import SampledCut, cuts_between, usage_notes
 from kschedctl.advice.search.proof import with_proof
 from kschedctl.causes.base import named
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.gitops.charts.values import value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
 from kschedctl.objects.grouping import group_pairs
@@ -21,9 +22,12 @@ from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.operations.gate.charts.value_search import Objects
 from kschedctl.reports.fixes import FixChange, FixReport, ManifestEdit, RemedyChange
+from kschedctl.simulation.session import Session
 from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.bisection import passing_between
 from kschedctl.workloads import WorkloadKey
@@ -57,9 +61,16 @@ class _Amount(Struct, frozen=True):
 
 
 def smaller_releases(
-    objects: Objects, blocked: Collection[WorkloadKey], label: str, passes: Callable[[Sequence[Change]], bool]
+    objects: Objects,
+    blocked: Collection[WorkloadKey],
+    label: str,
+    passes: Callable[[Sequence[Change]], bool],
+    session: Session | None = None,
 ) -> Iterator[FixReport]:
-    """Yield, for each lever that is enough, the largest size that passes. All its fields shrink by the same factor."""
+    """Yield, for each lever that is enough, the largest size that passes. All its fields shrink by the same factor.
+
+    The `session` supplies what the running pods use.
+    """
     amounts = [amount for key, obj in objects.items() for amount in _amounts(key, obj)]
     own = [amount for amount in amounts if _target(amount.key, objects) in blocked]
     choices = (
@@ -79,7 +90,7 @@ def smaller_releases(
 
         if not fails(_PARTS):
             values = _values(choice, _PARTS - passing_between(fails, 0, _PARTS))
-            yield with_proof(_fix(values, objects, blocked, label), passes=passes_with(values))
+            yield with_proof(_fix(values, objects, blocked, label, session), passes=passes_with(values))
 
 
 def _values(amounts: Sequence[_Amount], parts: int) -> tuple[tuple[_Amount, int | str], ...]:
@@ -117,8 +128,20 @@ def _patches(values: Sequence[tuple[_Amount, int | str]], objects: Objects) -> I
         yield key, JsonPatch(Reference(*key).path, tuple(operations))
 
 
+def _sampled_cuts(session: Session, key: WorkloadKey, obj: Object, patch: JsonPatch) -> Iterator[SampledCut]:
+    old, new = (
+        with_default_namespace(decode_manifest(document, f"cannot patch {key}").objects[0], key.namespace)
+        for document in (obj, apply_patch(obj, patch.operations))
+    )
+    return cuts_between(session, old, new)
+
+
 def _fix(
-    values: Sequence[tuple[_Amount, int | str]], objects: Objects, blocked: Collection[WorkloadKey], label: str
+    values: Sequence[tuple[_Amount, int | str]],
+    objects: Objects,
+    blocked: Collection[WorkloadKey],
+    label: str,
+    session: Session | None,
 ) -> Callable[..., FixReport]:
     patches = list(_patches(values, objects))
     levers = list(dict.fromkeys(amount.lever for amount, _ in values))
@@ -126,11 +149,15 @@ def _fix(
     requests = " and ".join(lever for lever in levers if lever != _REPLICAS)
     nouns = " and the ".join(filter(None, [_REPLICAS * (_REPLICAS in levers), requests and f"{requests} requests"]))
     names = format_names(list(dict.fromkeys(_target(key, objects).full_name for key, _ in patches)), 2)
+    cuts: list[SampledCut] = []
+    if session and session.samples:
+        cuts += (cut for key, patch in patches for cut in _sampled_cuts(session, key, objects[key], patch))
     step = RemedyChange(
         kind=kind.value,
         text=f"Lower the {nouns} of {names} to what fits",
         subject="",
-        risk=str(kind.risk),
+        risk=str(Risk.DISRUPTIVE if any(cut.is_disruptive for cut in cuts) else kind.risk),
+        usage=list(usage_notes(cuts)),
         consequence="Check that this serves its load.",
         commands=[],
         edits=[ManifestEdit(object=named(key), file=label, template=objects[key].get(SOURCE)) for key, _ in patches],

@@ -68,6 +68,8 @@ class ChartSteps:
             or not self._smaller_release
         ):
             return restated
+        if self._smaller_release.risk == "disruptive":
+            return [*restated, self._smaller_release]
         leading = [first] if first and is_usable else []
         others = (fix for fix in restated if fix not in leading and fix.changes != self._smaller_release.changes)
         return [*leading, self._smaller_release, *others]
@@ -83,7 +85,8 @@ class ChartSteps:
             return result.passed and _doubts(result) <= _doubts(self._report)
 
         blocked = {key_of_object(entry.workload) for entry in self._report.causes}
-        fixes = smaller_releases(self._session.objects(()) or {}, blocked, self._label, passes)
+        objects = self._session.objects(()) or {}
+        fixes = smaller_releases(objects, blocked, self._label, passes, self._session.target.session)
         restated = (each for fix in islice(fixes, _MAX_SIZES) for each in self._restated(fix, is_required=True))
         return next(filterfalse(self._edits_chart, restated), None)
 

@@ -25,6 +25,7 @@ from kschedctl.objects.node import Node
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.charts.traces import ReleaseTraces, is_rendered_hook, rendered_objects
 from kschedctl.reports.model import API_VERSION
+from kschedctl.simulation.session import Session
 from kschedctl.sources.charts import HelmAction, HelmRun, RenderedChart, RevisionRecord
 from kschedctl.sources.content import CHART_PREFIX
 from kschedctl.workloads import WorkloadKey
@@ -72,6 +73,11 @@ class ChartTarget:
                 f"namespace {self.namespace} has this chart as the release {releases[0]}, but --release is not set",
                 hint=f"To check its upgrade, add --release {shlex.quote(releases[0])}.",
             )
+
+    @property
+    def session(self) -> Session:
+        """The cluster without the release."""
+        return self._cluster.session
 
     @cached_property
     def capabilities(self) -> Capabilities:
