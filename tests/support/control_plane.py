@@ -54,7 +54,7 @@ class ControlPlane:
         self.kubeconfig = directory / "kubeconfig"
         self.scheduler_config = directory / "scheduler.json"
         self._processes: dict[str, subprocess.Popen] = {}
-        self._ports = _free_ports([*_COMPONENTS, "etcd-peer"])
+        self._ports = free_ports([*_COMPONENTS, "etcd-peer"])
         self._http = requests.Session()
         self._http.trust_env = False  # never through a proxy
 
@@ -71,6 +71,10 @@ class ControlPlane:
         for process in reversed(self._processes.values()):
             process.kill()
             process.wait()
+
+    def program(self, name: str) -> Path:
+        """Return the binary of a component."""
+        return self.binaries / name
 
     def stop(self, component: str) -> None:
         """Kill a component for good."""
@@ -211,7 +215,7 @@ class ControlPlane:
         # Nothing is inherited, which keeps proxies and the settings of other clusters out.
         with (self.directory / f"{name}.log").open("wb") as log:
             self._processes[name] = subprocess.Popen(
-                [self.binaries / name, *flags], cwd=self.directory, env=dict(self.environment), stdout=log, stderr=log
+                [self.program(name), *flags], cwd=self.directory, env=dict(self.environment), stdout=log, stderr=log
             )
 
     def _wait_until_healthy(self, component, path):
@@ -224,6 +228,6 @@ class ControlPlane:
         self.wait(component, is_healthy)
 
 
-def _free_ports(names):
+def free_ports(names):
     with contextlib.ExitStack() as sockets:
         return {name: sockets.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for name in names}
