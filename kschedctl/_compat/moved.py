@@ -796,6 +796,7 @@ MOVED: Final = {
     "causes.as_loaded": "causes.changes.as_loaded",
     "causes.bisection": "causes.suspects.bisection",
     "causes.blocked": "causes.diagnosis.blocked",
+    "causes.agents.lookup": "_compat.agent_lookup",
     "causes.blocked_cluster": "causes.chain.blocked_cluster",
     "causes.diagnose": "causes.diagnosis.diagnose",
     "causes.differences": "causes.suspects.differences",

@@ -157,7 +157,7 @@ class WorkloadTrial:
     def _confirm_agent_repair(self, fix: CandidateFix) -> CandidateFix | None:
         """Confirm the repair of a node agent, such as a CSI DaemonSet, if all its pods then fit without preemption.
 
-        The blocked pod itself cannot be checked, because what a running agent does to its node is not simulated.
+        The blocked pod is scheduled in that trial only if a node of the same type shows what the agent provides.
         """
         step = self.step(fix)
         if step is None or not self._can_try(fix):
@@ -168,7 +168,11 @@ class WorkloadTrial:
         agent_pods = [pod for pod in result.tasks if pod.workload in fix.steps[0].workloads]
         if not agent_pods or not all(pod.placed and not pod.victims for pod in agent_pods):
             return None
-        return replace(fix, verification=placed_on([], 0))
+        own_pods = [pod for pod in result.tasks if pod.workload == self.blocked.workload]
+        if not own_pods or not all(pod.placed for pod in own_pods):
+            return replace(fix, verification=placed_on([], 0))
+        steps = tuple(replace(step, is_assumed=False) for step in fix.steps)
+        return replace(fix, steps=steps, verification=placed_on(dict.fromkeys(pod.node or "" for pod in own_pods), 0))
 
     def _simulate(self, steps: Steps) -> SimulationResult | None:
         """Run the workload's simulation with some steps. Return None if the steps cannot be applied."""

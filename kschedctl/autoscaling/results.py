@@ -160,6 +160,7 @@ class NoScaleUpReason(Struct, frozen=True):
         backoff: The failure of the group's last scale-up, unless the pod is known not to suit the group.
         is_recorded: Whether the simulation would add a node, but the real autoscaler has refused to.
         missing_labels: The node labels that `remedy` asks the NodePool to allow. Any one of them may be enough.
+        lacks_agent: Whether its new nodes are useless to the pod, because a DaemonSet does not set them up.
     """
 
     autoscaler: AutoscalerName
@@ -181,6 +182,7 @@ class NoScaleUpReason(Struct, frozen=True):
     backoff: GroupBackoff | None = None
     is_recorded: bool = False
     missing_labels: tuple[tuple[str, str], ...] = ()
+    lacks_agent: bool = False
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

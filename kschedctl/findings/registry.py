@@ -30,6 +30,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "failures",
         "foreign_evictions",
         "motion",
+        "new_nodes",
         "object_counts",
         "orders",
         "patches",

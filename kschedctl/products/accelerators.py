@@ -54,3 +54,27 @@ def may_have_device(instance_type: str, resource: str) -> bool:
     """Return False if an extended resource is an accelerator, and the instance type is known to have none."""
     has_no_accelerator = any(re.fullmatch(row.pattern, instance_type) for row in TYPES_WITHOUT_ACCELERATORS)
     return not (has_no_accelerator and names_accelerator(resource))
+
+
+class TypesWithFixedDevices(ProductFact, frozen=True):
+    """The instance types of a cloud whose machines all have the same devices. `pattern` matches their whole names."""
+
+    pattern: str
+
+
+TYPES_WITH_FIXED_DEVICES: Final = (
+    TypesWithFixedDevices(
+        r"[a-z]+\d[a-z0-9-]*\.(medium|large|\d*xlarge|metal)",
+        source="aws/karpenter-provider-aws 1d927085d: website/content/en/docs/reference/instance-types.md",
+    ),
+    TypesWithFixedDevices(r"[ag]\dx?-.+", source="https://cloud.google.com/compute/docs/gpus/about-gpus"),
+    TypesWithFixedDevices(
+        r"Standard_N.+",
+        source="MicrosoftDocs/azure-compute-docs 1870481f82: articles/virtual-machines/sizes/overview.md",
+    ),
+)
+
+
+def has_fixed_devices(instance_type: str) -> bool:
+    """Return whether an instance type determines a node's devices. Others may have them attached, or name no size."""
+    return any(re.fullmatch(row.pattern, instance_type) for row in TYPES_WITH_FIXED_DEVICES)

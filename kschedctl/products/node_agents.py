@@ -55,3 +55,16 @@ NODE_INITIALIZERS: Final = (
         source="https://kubernetes.io/docs/tasks/administer-cluster/running-cloud-controller/",
     ),
 )
+
+
+class ChainedNetworkPlugin(ProductFact, frozen=True):
+    """A CNI plugin that only extends another, so that a node is Ready without it. `name` is in its name or image."""
+
+    name: str
+
+
+CHAINED_NETWORK_PLUGINS: Final = (
+    ChainedNetworkPlugin("istio", source="https://istio.io/docs/setup/additional-setup/cni"),
+    ChainedNetworkPlugin("linkerd", source="https://linkerd.io/2/features/cni"),
+    ChainedNetworkPlugin("multus", source="https://github.com/aws/amazon-vpc-cni-k8s/pull/2828"),
+)

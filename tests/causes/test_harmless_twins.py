@@ -16,6 +16,7 @@ from tests.support import chains
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import missing_providers as p
+from tests.support import node_agents as a
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter
 from tests.support.cases import Case, cron_job, job, labeled, patched, web
@@ -199,6 +200,11 @@ CASES = {
         ask("gate", [web(3, **repelling("root", topologyKey=m.ZONE))], app("root", "a1", "b1")),
     ),
     "job_deadlock": with_twin(g.spark_drivers(), '"1000m"', '"3950m"'),
+    "agent_off_new_nodes": (
+        Case("simulate --add-node like=g1=1 --scale shop/sts/model=2", a.gpu_pool()),
+        Case("simulate --add-node like=g1=1 --scale shop/sts/model=3", a.gpu_pool(a.GPU_TAINT)),
+        Case("simulate --add-node like=g1=1", a.gpu_pool()[:3], [a.model(cpu=9000)]),
+    ),
     "missing_agent": (
         skipped_by_plugin(GPU_TAINT),
         skipped_by_plugin(),

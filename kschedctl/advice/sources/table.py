@@ -10,6 +10,7 @@ from msgspec import Struct
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.question import Failures, PodToFix
 from kschedctl.advice.sources.admission_steps import quota_steps, request_steps, restored_default_steps
+from kschedctl.advice.sources.agent_steps import agent_steps
 from kschedctl.advice.sources.anti_affinity_steps import job_label_steps, preferred_rule_steps
 from kschedctl.advice.sources.cause_steps import cause_steps, quota_holder_steps
 from kschedctl.advice.sources.limit_range_steps import limit_range_steps
@@ -72,6 +73,7 @@ SOURCES: Final = (
     StepSource(uncordon_steps, FixKind.UNCORDON),
     StepSource(pool_selector_steps, FixKind.SELECTOR_RELAX),
     StepSource(binding_mode_steps, FixKind.STORAGE_CLASS),
+    StepSource(agent_steps, FixKind.NODE_AGENT),
     StepSource(autoscaler_steps, FixKind.POOL_LIMIT),
     StepSource(workload_repairs, FixKind.SETTING, is_per_workload=True),
     StepSource(deadlock_steps, FixKind.ROLLOUT),

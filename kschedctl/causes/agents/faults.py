@@ -10,9 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kschedctl.causes.agents.lookup import (
-    label_providers,
-)
 from kschedctl.causes.naming import kubectl_command, listed
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.json_patch import Operation, add_with_parents, to_document
@@ -23,6 +20,7 @@ from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.well_known import NOT_READY_TAINT
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.agents.lookup import label_providers
 from kschedctl.simulation.network_plugins import is_network_plugin
 from kschedctl.workloads.daemon_set import (
     daemon_pod_spec,
@@ -131,7 +129,7 @@ def _selector_fault(
     rule = f"the {'node affinity' if blames_affinity else 'nodeSelector'} of DaemonSet {agent.full_name}"
     if traces_labels:
         for key in missing_keys:
-            for labeler in label_providers(cluster, key):
+            for labeler in label_providers(cluster.objects.all(DaemonSet).values(), key):
                 if fault := daemon_set_fault(cluster, labeler, nodes, is_direct_provider=False):
                     dependency = f"{rule} needs label {key}, which DaemonSet {labeler.name} sets"
                     return fault._replace(facts=(dependency, *fault.facts), state="does not run there")

@@ -3,8 +3,8 @@
 Such a DaemonSet is a "node agent". For example, a pod is pending because no node offers nvidia.com/gpu. The real cause
 is that the device plugin is in CrashLoopBackOff, so one more GPU node would not help.
 
-This module decides what the nodes lack. `lookup` finds the responsible DaemonSet, and `faults` finds out
-why that DaemonSet does not work.
+This module decides what the nodes lack. `simulation.agents.lookup` finds the responsible DaemonSet, and `faults`
+finds out why that DaemonSet does not work.
 """
 
 from __future__ import annotations
@@ -23,14 +23,6 @@ from kschedctl.causes.agents.faults import (
     missing_label_keys,
     nodes_text,
     selected_nodes,
-)
-from kschedctl.causes.agents.lookup import (
-    agents_mentioning,
-    device_plugins,
-    label_providers,
-    mentions_all,
-    node_initializers,
-    product_word,
 )
 from kschedctl.causes.base import BlockCause, FixOrder, Remark, named
 from kschedctl.causes.facts import FailedAttempt, PodFacts
@@ -53,12 +45,22 @@ from kschedctl.objects.well_known import NOT_READY_TAINT
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.agents.lookup import (
+    STARTUP_TAINT_SUFFIX,
+    csi_plugins,
+    device_drivers,
+    device_plugins,
+    label_providers,
+    mentions_all,
+    node_initializers,
+    product_word,
+    startup_agents,
+)
 from kschedctl.simulation.network_plugins import is_network_plugin, nodes_without_network_plugin
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
-_STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
 _LACKS: Final[dict[str, str]] = {
     CauseCode.INSUFFICIENT_RESOURCE: "offers no",
     CauseCode.CSI_DRIVER_MISSING: "lacks CSI driver",
@@ -141,7 +143,7 @@ class AgentFault(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.candidates`."""
         if self.names_fault and self.fault.repair:
             step = patch_candidate(FixKind.NODE_AGENT, self.fault.hint, named(self.fault.agent), self.fault.repair)
-            yield replace(step, workloads=frozenset([workload_key(self.fault.agent)]))
+            yield replace(step, is_assumed=True, workloads=frozenset([workload_key(self.fault.agent)]))
 
 
 def missing_agent(facts: PodFacts) -> AgentFault | None:
@@ -225,7 +227,7 @@ def _with_undeclared_taint(cause: AgentFault, key: str, node: Node, cluster: Clu
 
 def _is_startup_taint(reason: ReasonGroup) -> bool:
     """Return whether `reason` is a taint that an agent removes once it runs, as Cilium does."""
-    return reason.cause.code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.endswith(_STARTUP_TAINT_SUFFIX)
+    return reason.cause.code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.endswith(STARTUP_TAINT_SUFFIX)
 
 
 def _agent_fault(
@@ -288,25 +290,25 @@ def _unmet_needs(
     """Yield each thing that `nodes` lack according to `reason`, if it is of a kind that an agent provides."""
     code = reason.cause.code
     key = reason.cause.key
+    daemon_sets = cluster.objects.all(DaemonSet).values()
     if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
         # A device plugin finds no device without the driver, whether or not its own pod is ready.
-        failing = (agent for agent, _, _ in failing_pods(cluster, nodes))
-        drivers = [agent for agent in failing if mentions_all(agent, "driver", product_word(key))]
-        for agents in (drivers[:1], device_plugins(cluster, key)):
+        drivers = device_drivers([agent for agent, _, _ in failing_pods(cluster, nodes)], key)
+        for agents in (drivers[:1], device_plugins(daemon_sets, key)):
             yield _Need(f"its nodes offer no {key}", agents)
     elif _is_startup_taint(reason):
-        yield _Need(f"nodes keep the startup taint {key}", agents_mentioning(cluster, product_word(key)))
+        yield _Need(f"nodes keep the startup taint {key}", startup_agents(daemon_sets, key))
     elif code == CauseCode.UNTOLERATED_TAINT and key == NOT_READY_TAINT:
         yield _Need("its nodes have no network plugin", network_agents(cluster))
     elif code == CauseCode.UNTOLERATED_TAINT:
-        agents = node_initializers(cluster, key)
+        agents = node_initializers(daemon_sets, key)
         if not any(may_work_somewhere(cluster, agent) for agent in agents):
             yield _Need(f"its nodes keep the taint {key}", agents, cluster.nodes.objects)
     elif code == CauseCode.CSI_DRIVER_MISSING:
         yield _Need(f"its nodes lack CSI driver {key}", csi_agents(cluster, key))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for label in missing_label_keys(pod_spec, nodes):
-            yield _Need(f"its nodes lack label {label}", label_providers(cluster, label))
+            yield _Need(f"its nodes lack label {label}", label_providers(daemon_sets, label))
     elif code == CauseCode.VOLUME_TOPOLOGY:
         if plugin := plugin_without_driver(reason.cause, cluster.objects, nodes):
             yield _Need(f"its nodes lack CSI driver {plugin.driver}", csi_agents(cluster, plugin.driver))
@@ -320,7 +322,7 @@ def _unmet_needs(
 
 def csi_agents(cluster: ClusterState, driver: str) -> list[DaemonSet]:
     """Return the node plugins that are named for a CSI driver, or for one of its topology labels."""
-    return agents_mentioning(cluster, "csi", product_word(driver))
+    return csi_plugins(cluster.objects.all(DaemonSet).values(), driver)
 
 
 def csi_provisioners(cluster: ClusterState, driver: str) -> list[Deployment | StatefulSet | DaemonSet]:

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from kschedctl.causes.agents.new_nodes import lack_of_copies
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.hint_parts import HintAction, HintPart
@@ -93,6 +94,9 @@ def with_tried_hint(cause: BlockCause, facts: PodFacts) -> BlockCause:
         return cause
     others = [part for part in parts if part is not addition]
     helpful = [part.text for part in others if part.action is HintAction.OTHER or _opens_node(part, facts)]
+    if lack := lack_of_copies(facts, addition.node):
+        advice = _joined([f"{lack.obstacle.advice}, and then {lower_first(addition.text)}", *helpful])
+        return replace(cause, revised_hint=f"{advice}. Without that DaemonSet, new nodes {lack.effect}")
     if obstacle := _obstacle_on_new_node(addition, facts):
         reason, advice = _refutation(obstacle, facts)
         node = f"another node like {addition.node}" if addition.node else "a new node"

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.agents import node_agents
+from kschedctl.causes.agents import new_nodes, node_agents
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.changes import lost_zones, rollouts, workload_growth
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
@@ -49,6 +49,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     provisioning.storage_capacity,
     other_pods.too_few_domains,
     jobs.job_deadlock,
+    new_nodes.agent_off_new_nodes,
     node_agents.missing_agent,
     autoscalers.unusable_new_node,
     failed_launches.dead_zone_launch,

@@ -151,7 +151,7 @@ class FixKind(StrEnum):
         "If it may still run, restore it instead, since two pods could corrupt one volume.",
         Trait.CAPACITY,
     )
-    NODE_AGENT = ("node-agent", 1.5, Risk.TRADE_OFF, "That restarts the DaemonSet's pods.", Trait.ASSUMED)
+    NODE_AGENT = ("node-agent", 1.5, Risk.TRADE_OFF, "That restarts the DaemonSet's pods.")
     RESERVATION = (
         "reservation",
         1.5,

@@ -105,7 +105,9 @@ def _assumptions(fix: FixReport) -> Iterator[str]:
 
 
 def _assumes_repair(fix: FixReport) -> bool:
-    return any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
+    # A simulation shows what an agent provides only if a node of the same type already has it.
+    awaits_agent = FixKind.NODE_AGENT in fix.kinds and fix.proof not in ("passes", "some-orders")
+    return awaits_agent or any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
 
 
 def _action(step: RemedyChange, fix: FixReport) -> StepAction:

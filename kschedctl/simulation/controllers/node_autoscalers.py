@@ -26,6 +26,8 @@ from kschedctl.products.autoscaler_events import EXCEEDS_LIMITS, instance_type_r
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.simulation.agents.needs import is_needed_by_tracked, pods_without_driver
+from kschedctl.simulation.agents.new_nodes import lacks_of
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import (
     REFUSAL_STEPS,
@@ -124,6 +126,8 @@ class NodeAutoscalers(Controller):
         if self._add_nodes(api_state, self._unschedulable_pods):
             return True
         api_state.scale_up.add_assumptions(_unknown_volume_limits(api_state))
+        if api_state.journal is not None:  # no check sees the pods of a trial
+            api_state.scale_up.add_assumptions(_missing_drivers(api_state))
         for tracked_pod in self._unschedulable_pods:
             reasons = api_state.scale_up.reasons.get(tracked_pod.key, ())
             tracked_pod.no_scale_up_reasons = tuple(
@@ -133,6 +137,7 @@ class NodeAutoscalers(Controller):
 
     def _add_nodes(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> bool:
         total_scale_up = api_state.scale_up
+        self._abandon_pods_without_agent(api_state, pending_pods)
         self._count_futile_pass(api_state)
         total_scale_up.reasons = dict(self._abandoned_pod_reasons)
         pending_pods = [
@@ -165,6 +170,23 @@ class NodeAutoscalers(Controller):
         api_state.scale_up.nodes += launched_nodes
         api_state.scale_up.add_assumptions(_overdue_pods(api_state, launched_nodes))
 
+    def _abandon_pods_without_agent(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
+        """Stop adding nodes for the pods that need what the last ones did not get from an agent."""
+        template_by_key = {pod.key: pod.record.pod_class.template for pod in pending_pods if pod.record}
+        reason_by_template: dict[int, NoScaleUpReason] = {}
+        for new_node in self._last_added_nodes:
+            for lack in lacks_of(api_state, new_node.node.name):
+                message = f"its new nodes {lack.effect} without DaemonSet {lack.obstacle.agent.name}"
+                code = NoScaleUpCode.UNAVAILABLE
+                reason = NoScaleUpReason(new_node.autoscaler, new_node.pool, code, message, lacks_agent=True)
+                for key in filter(template_by_key.__contains__, new_node.pods):
+                    if is_needed_by_tracked(lack, api_state.tracked_by_key[key], api_state):
+                        reason_by_template.setdefault(template_by_key[key], reason)
+        # A higher limit would not help the equivalent pods that got no node.
+        for key, template in template_by_key.items():
+            if template in reason_by_template:
+                self._abandoned_pod_reasons.setdefault(key, (reason_by_template[template],))
+
     def _count_futile_pass(self, api_state: ApiState) -> None:
         """Stop adding nodes for pods that the scheduler keeps rejecting on them."""
         nodes = self._last_added_nodes
@@ -184,7 +206,7 @@ class NodeAutoscalers(Controller):
 
     def _abandon_pods(self, new_node: NewNode, pods: Sequence[Key], message: str) -> None:
         reason = NoScaleUpReason(new_node.autoscaler, new_node.pool, NoScaleUpCode.UNKNOWN, message)
-        self._abandoned_pod_reasons.update(dict.fromkeys(pods, (reason,)))
+        self._abandoned_pod_reasons = dict.fromkeys(pods, (reason,)) | self._abandoned_pod_reasons
 
 
 def _pass_without_refused_pods(
@@ -308,6 +330,12 @@ def _unknown_volume_limits(api_state: ApiState) -> Iterator[str]:
     for node_name, new_node in nodes.items():
         if claim_count_by_node[node_name] > _SAFE_VOLUME_COUNT:
             yield f"the volume attachment limit of {new_node.instance_type or new_node.pool} is unknown"
+
+
+def _missing_drivers(api_state: ApiState) -> Iterator[str]:
+    """Point out new nodes that cannot mount the volumes of the pods that they get."""
+    for pod, lack in pods_without_driver(api_state, api_state.tracked_pods if api_state.scale_up.nodes else ()):
+        yield f"{pod.workload.full_name} may not start on new nodes, which {lack.effect}; {lack.obstacle}"
 
 
 def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str]:

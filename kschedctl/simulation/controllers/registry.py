@@ -10,6 +10,7 @@ from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.kueue import KueueController
 
 CONTROLLERS: Final[list[type[Controller] | str]] = [
+    "node_agents:NodeAgentController",
     "daemon_set:DaemonSetController",
     "horizontal_autoscaler:HorizontalAutoscaler",
     "release:ReleaseController",

@@ -21,6 +21,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom, without_headroom
+from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.limits import SUPPORTED_PODS
 
 _FIRST_BATCH: Final = 128
@@ -104,5 +105,10 @@ class ClusterGrowth:
                 fork_scale_up = forked_simulator.api_state.scale_up
                 self._scale_up.add_assumptions(fork_scale_up.unmodeled, fork_scale_up.notes)
                 refused_pods = [pod for pod in forked_simulator.tasks if pod.no_scale_up_reasons]
-                self.pods_without_new_node = [] if fork_scale_up.nodes else refused_pods[:1]
-                return fork_scale_up.nodes
+                lacks_agent = any(reason.lacks_agent for pod in refused_pods for reason in pod.no_scale_up_reasons)
+                is_futile = lacks_agent and all(
+                    is_daemon_set_pod(pod.pod) for pod in forked_simulator.tasks if pod.placed
+                )
+                nodes = [] if is_futile else fork_scale_up.nodes
+                self.pods_without_new_node = [] if nodes else refused_pods[:1]
+                return nodes

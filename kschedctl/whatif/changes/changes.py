@@ -26,6 +26,7 @@ from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.simulation.agents.new_nodes import drop_missing_hardware
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import delete_workload
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
@@ -242,6 +243,7 @@ class AddNode(Change):
         if self.csi_node is not None:
             for node in nodes:
                 world.put(replace(self.csi_node, metadata=replace(self.csi_node.metadata, name=node.name)))
+            drop_missing_hardware(world, nodes)
 
     def node(self, like: Node | None, cluster: ClusterLabels) -> Node:
         """Return the node to copy. A template also gets the labels of its kubelet and of its zone."""

@@ -18,6 +18,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.arrays import Floats, Mask
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.agents.new_nodes import as_booted
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.session import Session, as_unbound
@@ -106,7 +107,7 @@ class SampleCluster:
                 node = change.node(None, cluster_labels)
                 node_labels = {**node.metadata.labels, HOSTNAME: sample_names[-1]}
                 metadata = replace(node.metadata, name=sample_names[-1], labels=node_labels)
-                template_state.put(replace(node, metadata=metadata))
+                template_state.put(*as_booted(api_state, [replace(node, metadata=metadata)], ""))
         for final_change in final_changes:
             final_change.apply(api_state)
             final_change.apply(template_state)

@@ -4,7 +4,9 @@ from contextlib import contextmanager
 
 from tests.support import manifests as m
 from tests.support import missing_providers as p
+from tests.support import node_agents as a
 from tests.support import recorded_states as s
+from tests.support.autoscaled_nodes import cluster_autoscaler
 from tests.support.cases import Case, annotated, container, labeled, patched, web, with_last
 from tests.support.check_cases.common import (
     A1,
@@ -291,6 +293,15 @@ CASES["node-readiness-assumed"] = {
     "plugin alone": (NOTE, simulate([p.TOLERANT_PLUGIN], nodes=[p.unready_node("a1")])),
     "unexplained fault of one node": (NOTHING, simulate([p.TOLERANT_PLUGIN], nodes=[p.unready_node("a1", ""), B1])),
     "ready nodes": (NOTHING, simulate([p.TOLERANT_PLUGIN, WEB])),
+}
+CASES["node-agent-kept-off"] = {
+    "CSI driver of a moved pod": (BLOCKER, Case("drain g1 --replace --orders 1", a.disk_pool())),
+    "device that no pod needs": (NOTE, simulate(options="--add-node like=g1=1", nodes=a.gpu_pool())),
+    "tolerated taint": (NOTHING, Case("drain g1 --replace --orders 1", a.disk_pool(a.OTHER_TAINT))),
+}
+CASES["daemonset-slot-at-risk"] = {
+    "two new nodes": (NOTE, simulate([web(9)], options="--autoscale", nodes=a.small_nodes(cluster_autoscaler))),
+    "room for all": (NOTHING, simulate([web(6)], options="--autoscale", nodes=a.small_nodes(cluster_autoscaler))),
 }
 CASES["pvc-not-provisioned"] = {
     "shared disk": (BLOCKER, simulate([p.new_claim(accessModes=["ReadWriteMany"]), p.CLAIM_USER], [p.disk_class()])),

@@ -71,6 +71,7 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
                 api_state.release_steps,
                 is_outdated=pod.key in api_state.outdated_pods,
                 is_settled=True,
+                added_nodes=api_state.added_nodes,
             )
             cause = diagnose(_with_preemptors(facts, result))
         diagnosed = replace(inspection, cause=cause)

@@ -7,19 +7,21 @@ the DaemonSet that has "nvidia" and "device-plugin" in its name or images.
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import Final
 
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.products.node_agents import NODE_INITIALIZERS, NODE_LABELERS
-from kschedctl.scheduler.cache.state import ClusterState
 
+STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
+"""The end of a taint key that an agent removes once it runs, as Cilium does."""
+_DRA_WORD: Final = "dra-"
 _COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
 
 
-def device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
+def device_plugins(daemon_sets: Collection[DaemonSet], resource: str) -> list[DaemonSet]:
     """Return the DaemonSets that seem to advertise an extended resource, such as nvidia.com/gpu."""
-    if named_plugins := agents_mentioning(cluster, "device-plugin", product_word(resource)):
+    if named_plugins := agents_mentioning(daemon_sets, "device-plugin", product_word(resource)):
         return named_plugins
     words = _distinctive_words(resource)
     if not words:
@@ -28,34 +30,54 @@ def device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
     vendor = words[-1]
     return [
         agent
-        for agent in agents_mentioning(cluster, vendor)
+        for agent in agents_mentioning(daemon_sets, vendor)
         if any("device-plugin" in volume.name for volume in agent.spec.template.spec.volumes)
     ]
 
 
-def label_providers(cluster: ClusterState, label_key: str) -> list[DaemonSet]:
+def device_drivers(daemon_sets: Collection[DaemonSet], resource: str) -> list[DaemonSet]:
+    """Return the DaemonSets that seem to install the kernel driver, without which a device plugin finds no device."""
+    drivers = (agent for agent in daemon_sets if mentions_all(agent, "driver", product_word(resource)))
+    return [agent for agent in drivers if not mentions_all(agent, _DRA_WORD)]
+
+
+def dra_plugins(daemon_sets: Collection[DaemonSet], driver: str) -> list[DaemonSet]:
+    """Return the DaemonSets that seem to publish the ResourceSlices of a DRA driver, such as gpu.nvidia.com."""
+    return agents_mentioning(daemon_sets, _DRA_WORD, *_distinctive_words(driver)[-1:])
+
+
+def csi_plugins(daemon_sets: Collection[DaemonSet], driver: str) -> list[DaemonSet]:
+    """Return the node plugins that are named for a CSI driver, or for one of its topology labels."""
+    return agents_mentioning(daemon_sets, "csi", product_word(driver))
+
+
+def startup_agents(daemon_sets: Collection[DaemonSet], taint_key: str) -> list[DaemonSet]:
+    """Return the DaemonSets that seem to remove a startup taint from the nodes on which they run."""
+    return agents_mentioning(daemon_sets, product_word(taint_key)) if taint_key.endswith(STARTUP_TAINT_SUFFIX) else []
+
+
+def label_providers(daemon_sets: Collection[DaemonSet], label_key: str) -> list[DaemonSet]:
     """Return the DaemonSets of the first installed product that is known to set a node label."""
     for product in NODE_LABELERS:
         if not label_key.startswith(product.prefixes):
             continue
         for name in product.names:
-            if agents := agents_mentioning(cluster, name):
+            if agents := agents_mentioning(daemon_sets, name):
                 return agents
     return []
 
 
-def node_initializers(cluster: ClusterState, taint_key: str) -> list[DaemonSet]:
+def node_initializers(daemon_sets: Collection[DaemonSet], taint_key: str) -> list[DaemonSet]:
     """Return the DaemonSets of the controller that is known to remove a taint."""
     names = (name for product in NODE_INITIALIZERS if product.taint == taint_key for name in product.names)
-    return next(filter(None, (agents_mentioning(cluster, name) for name in names)), [])
+    return next(filter(None, (agents_mentioning(daemon_sets, name) for name in names)), [])
 
 
-def agents_mentioning(cluster: ClusterState, main_word: str, *other_words: str) -> list[DaemonSet]:
+def agents_mentioning(daemon_sets: Collection[DaemonSet], main_word: str, *other_words: str) -> list[DaemonSet]:
     """Return the best matches among the DaemonSets that have all the words in their name or images.
 
     A name that equals `main_word` is best, and then a name that contains it. So `cilium` wins over `cilium-envoy`.
     """
-    daemon_sets = cluster.objects.all(DaemonSet).values()
     matches = [agent for agent in daemon_sets if mentions_all(agent, main_word, *other_words)]
     name_matches = [agent for agent in matches if main_word in agent.name]
     exact_matches = [agent for agent in name_matches if agent.name == main_word]
