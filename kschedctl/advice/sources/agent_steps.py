@@ -14,8 +14,8 @@ from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import fitted_patch
+from kschedctl.simulation.added_nodes import Lack
 from kschedctl.simulation.agents.evidence import AgentEvidence
-from kschedctl.simulation.agents.model import Lack
 from kschedctl.simulation.agents.needs import is_needed_by_tracked
 from kschedctl.simulation.agents.new_nodes import lacks_of_copy
 from kschedctl.whatif.own_nodes import node_demands

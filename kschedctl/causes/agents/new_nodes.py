@@ -18,7 +18,7 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.simulation.agents.model import Lack, Obstacle
+from kschedctl.simulation.added_nodes import Lack, Obstacle
 from kschedctl.simulation.agents.needs import is_needed_by
 from kschedctl.simulation.agents.new_nodes import lacks_of_copy
 from kschedctl.simulation.store import Store

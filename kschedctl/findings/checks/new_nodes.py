@@ -14,8 +14,9 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.proposal import Proposal
+from kschedctl.objects.wording import Wording
+from kschedctl.simulation.added_nodes import Lack
 from kschedctl.simulation.agents.evidence import AgentEvidence
-from kschedctl.simulation.agents.model import Lack
 from kschedctl.simulation.agents.needs import is_needed_by_tracked, pods_without_driver
 from kschedctl.simulation.agents.new_nodes import lacks_of_copy
 from kschedctl.simulation.stages import Stage
@@ -103,9 +104,11 @@ def _finding(message: str, lack: Lack, weight: Weight) -> Finding:
     if obstacle.taints:
         instruction = f"Tolerate {obstacle.taint_names}"
         proposals = template_proposals(key, instruction, "", *map(add_toleration, obstacle.taints))
-    return NODE_AGENT_KEPT_OFF.finding(
-        f"{message}, because {obstacle}", [key], weight=weight, next_step=obstacle.advice, proposals=proposals
+    # A screen shows no evidence for a note.
+    wording = (
+        Wording(f"{message}, because {obstacle}") if weight is Weight.NOTE else Wording(message, (f"{obstacle}.",))
     )
+    return NODE_AGENT_KEPT_OFF.finding(wording, [key], weight=weight, next_step=obstacle.advice, proposals=proposals)
 
 
 @runs_on(SettledCluster)

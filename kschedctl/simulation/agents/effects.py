@@ -11,8 +11,8 @@ from kschedctl.objects.meta import Condition
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import CsiNode, CsiNodeDriver
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.simulation.added_nodes import Lack, Provision, Role
 from kschedctl.simulation.agents.evidence import AgentEvidence
-from kschedctl.simulation.agents.model import Lack, Provision, Role
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.device_slices import copy_resource_slice
 from kschedctl.simulation.network_plugins import NETWORK_FAULT

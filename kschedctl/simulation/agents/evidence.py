@@ -21,8 +21,8 @@ from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import INSTANCE_TYPE, NOT_READY_TAINT
 from kschedctl.products.node_agents import CHAINED_NETWORK_PLUGINS
+from kschedctl.simulation.added_nodes import Provision, Role
 from kschedctl.simulation.agents import lookup
-from kschedctl.simulation.agents.model import Provision, Role
 from kschedctl.simulation.network_plugins import is_network_plugin
 from kschedctl.simulation.store import Store
 
@@ -84,9 +84,9 @@ class AgentEvidence:
     @classmethod
     def of(cls, store: Store) -> AgentEvidence:
         """Return the instance that all simulations of a cluster share."""
-        if cls not in store.shared_cache:
-            store.shared_cache[cls] = cls(store)
-        evidence: AgentEvidence = store.shared_cache[cls]
+        if __name__ not in store.shared_cache:
+            store.shared_cache[__name__] = cls(store)
+        evidence: AgentEvidence = store.shared_cache[__name__]
         return evidence
 
     def daemon_sets_on(self, node: Node) -> list[DaemonSet]:

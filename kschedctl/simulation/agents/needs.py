@@ -11,7 +11,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, S
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.volumes.claims import claim_class_name, claim_uses
 from kschedctl.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER, in_tree_plugin
-from kschedctl.simulation.agents.model import Lack, Role
+from kschedctl.simulation.added_nodes import Lack, Role
 from kschedctl.simulation.agents.new_nodes import lacks_of
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.tracked_pod import TrackedPod

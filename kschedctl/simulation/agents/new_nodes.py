@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
+from kschedctl.simulation.added_nodes import AddedNode, Lack
 from kschedctl.simulation.agents.effects import register, unregister, with_provision, without
 from kschedctl.simulation.agents.evidence import AgentEvidence, daemon_sets_on
-from kschedctl.simulation.agents.model import AddedNode, Lack
 from kschedctl.simulation.agents.obstacles import NodeBoot
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store

@@ -15,9 +15,9 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
+from kschedctl.simulation.added_nodes import Lack, Obstacle, Provision, Role
 from kschedctl.simulation.agents.evidence import NETWORK, NOT_READY, AgentEvidence, providers, resource_provisions
 from kschedctl.simulation.agents.lookup import label_providers
-from kschedctl.simulation.agents.model import Lack, Obstacle, Provision, Role
 from kschedctl.simulation.store import Store
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, untolerated_taints
 from kschedctl.workloads.uneven_labels import selected_label_keys

@@ -13,10 +13,10 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import INSTANCE_TYPE, ZONE
 from kschedctl.products.accelerators import has_fixed_devices
+from kschedctl.simulation.added_nodes import Provision, Role
 from kschedctl.simulation.agents.effects import own_label_keys, register, with_provision
 from kschedctl.simulation.agents.evidence import AgentEvidence, daemon_sets_on
 from kschedctl.simulation.agents.lookup import STARTUP_TAINT_SUFFIX
-from kschedctl.simulation.agents.model import Provision, Role
 from kschedctl.simulation.api_state import ApiState
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from kschedctl.simulation.agents.model import Provision
+from kschedctl.simulation.added_nodes import Provision
 from kschedctl.simulation.agents.new_nodes import follow_edits
 from kschedctl.simulation.agents.repairs import set_up
 from kschedctl.simulation.api_state import ApiState
