@@ -98,6 +98,12 @@ def test_file_that_cannot_be_parsed_is_not_empty(text, line):
     assert user.file_to_edit(("replicas",)) is None
 
 
+def test_weak_password_is_masked_in_an_error_although_the_chart_has_that_word():
+    mask = ValueMask(values("password=postgres"))
+    mask.add_chart_text(["templates/postgres.yaml"])
+    assert mask.masked_error("postgres.yaml: 'postgres' is too short") == "postgres.yaml: '***' is too short"
+
+
 def test_rendered_text_made_of_names_stays_in_a_report():
     mask = ValueMask(UserValues())
     mask.add_defaults({"restartPolicy": "OnFailure"})

@@ -161,6 +161,9 @@ class ValueMask:
         for text in sorted(texts, key=len, reverse=True):
             if len(text) >= _MIN_LENGTH and not _PLAIN_WORD.fullmatch(text):
                 error = error.replace(text, MASK)
+        # A quoted credential goes even if it is short, or a word of the chart.
+        for text in sorted(text for path, text in self._keyed_texts if text and _is_credential(path)):
+            error = re.sub(rf"(?<=[\"'`]){re.escape(text)}(?=[\"'`])", MASK, error)
         long_words = [word for word in words if len(word) >= _MIN_LENGTH]
 
         def masked_word(match: re.Match[str]) -> str:
