@@ -157,10 +157,10 @@ class VersionBehavior(Struct, frozen=True):
     """InterPodAffinity's queueing hints match namespace selectors against the namespace's labels."""
     shrunk_nominated_node_requeues: bool = False
     """NodeResourcesFit requeues a pod whose nominated node has become too small for it."""
+    groups: GroupRules = GroupRules()
     stateful_set_updates_unavailable_first: bool = False
     """A Parallel StatefulSet replaces its unavailable old pods even if `maxUnavailable` is used up."""
     stateful_set_budget_starts_at_partition: bool = False
     """The replicas below a StatefulSet's partition do not count for `maxUnavailable`."""
     stateful_set_deletes_surplus_first: bool = False
     """A Parallel StatefulSet deletes its surplus pods before it creates the missing ones."""
-    groups: GroupRules = GroupRules()
