@@ -3,9 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
+from typing import Final, NamedTuple, TypeVar
+
+from kschedctl.scheduler.cycle.options import TiePreference
+from kschedctl.workloads import WorkloadKey
 
 _T = TypeVar("_T")
+_RANK_BYTES: Final = 7
+
+
+class LateDeletion(NamedTuple):
+    """Makes a rollout delete some old pods as late as its ReplicaSet's ranking allows.
+
+    Attributes:
+        workload: The workload. Its pods also arrive after those of others.
+        pods: The names of those old pods, which lose every tie.
+        ties: Sends its new pods to the nodes of its other old pods, which then rank first.
+    """
+
+    workload: WorkloadKey
+    pods: frozenset[str]
+    ties: TiePreference
 
 
 class EventOrder:
@@ -15,15 +33,19 @@ class EventOrder:
     decide alike.
 
     Attributes:
+        late_deletions: The choices that are made on purpose, and not by the seed.
         read_count: How often the seed has been read. What reads it not once would go the same way with every seed.
     """
 
-    def __init__(self, seed: int = 0) -> None:
+    def __init__(self, seed: int = 0, late_deletions: tuple[LateDeletion, ...] = ()) -> None:
         self._seed = seed
+        self.late_deletions = late_deletions
+        self._last: set[tuple[object, ...]] = {late.workload for late in late_deletions}
+        self._last.update((name,) for late in late_deletions for name in late.pods)
         self.read_count = 0
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, EventOrder) and self._seed == other._seed
+        return isinstance(other, EventOrder) and (self._seed, self._last) == (other._seed, other._last)
 
     def __hash__(self) -> int:
         return hash(self._seed)
@@ -31,8 +53,9 @@ class EventOrder:
     def __repr__(self) -> str:
         return f"EventOrder(seed={self._seed})"
 
-    def __reduce__(self) -> tuple[type[EventOrder], tuple[int]]:
-        return EventOrder, (self.seed,)  # counts as a read, because the copy's reads are not seen here
+    def __reduce__(self) -> tuple[type[EventOrder], tuple[int, tuple[LateDeletion, ...]]]:
+        # This counts as a read, because the copy's reads are not seen here.
+        return EventOrder, (self.seed, self.late_deletions)
 
     @property
     def was_read(self) -> bool:
@@ -51,7 +74,8 @@ class EventOrder:
             return 0
         from hashlib import blake2b  # slow to import, and most commands use one order
 
-        return int.from_bytes(blake2b(repr((self.seed, *names)).encode(), digest_size=7).digest())
+        rank = int.from_bytes(blake2b(repr((self.seed, *names)).encode(), digest_size=_RANK_BYTES).digest())
+        return rank + (1 << 8 * _RANK_BYTES) if self._last and names in self._last else rank
 
     def shuffled(self, items: Iterable[_T], name: Callable[[_T], object]) -> list[_T]:
         """Return concurrent items in this order. Items of the same name keep their own order."""

@@ -19,11 +19,12 @@ from kschedctl.parallel.forks import forked_map
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.controllers.kueue import admission_of
-from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.order import EventOrder, LateDeletion
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.cuts import OrderBudget
+from kschedctl.whatif.late_deletions import late_deletions
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 DEFAULT_ORDERS: Final = 10
@@ -53,6 +54,7 @@ class Course(Struct, frozen=True):
         cycles: The number of scheduling cycles.
         is_roomy: Whether the pools that took pods still have much free capacity.
         is_uniform: Whether its pods are equivalent and ignore each other, so that as many fit wherever each goes.
+        late_deletions: What one of the other orders does on purpose, since a rollout needs particular old pods gone.
     """
 
     may_differ: bool
@@ -61,6 +63,7 @@ class Course(Struct, frozen=True):
     cycles: int
     is_roomy: bool = False
     is_uniform: bool = False
+    late_deletions: tuple[LateDeletion, ...] = ()
 
     @classmethod
     def of(cls, result: SimulationResult, *, passes: bool) -> Course:
@@ -75,6 +78,7 @@ class Course(Struct, frozen=True):
             meter.cycles if meter else 0,
             is_roomy=may_differ and result.is_roomy,
             is_uniform=may_differ and not has_races and _has_only_equivalent_pods(result),
+            late_deletions=late_deletions(result) if may_differ and passes else (),
         )
 
 
@@ -221,7 +225,7 @@ def compare_orders(
     if is_proven and not budget.affords(default, cycles):
         return None
     count = budget.take(question.title or "the result", default, cycles, is_roomy=course.is_roomy)
-    orders = [spec.order, *(numbered_order(options, number) for number in range(1, count))]
+    orders = [spec.order, *_other_orders(options, count, course)]
     failures = [Attempt(spec.order, first, first_problem)] if first_problem else []
     has_passed = not failures
     failed_orders = [spec.order] * len(failures)
@@ -250,6 +254,15 @@ def compare_orders(
     if not failures or failures[0].order != failed_orders[0]:
         failures = list(attempts(question, session, options, spec, failed_orders[:1]))
     return OrderComparison(question, orders, failed_orders, failures[0], spare_runs(course, session, options, count))
+
+
+def _other_orders(options: SchedulingOptions, count: int, course: Course) -> list[EventOrder]:
+    """Return the orders after the first. The last in which pods arrive by workload gets the late deletions."""
+    orders = [numbered_order(options, number) for number in range(1, count)]
+    if course.late_deletions and orders:
+        index = max((index for index, order in enumerate(orders) if order.seed % 2), default=0)
+        orders[index] = EventOrder(orders[index].seed, course.late_deletions)
+    return orders
 
 
 def default_orders(*, has_evictions: bool) -> int:
@@ -301,8 +314,10 @@ def in_order(fork: Simulator, number: int) -> Iterator[None]:
 
 def options_for_order(options: SchedulingOptions, order: EventOrder) -> SchedulingOptions:
     """Let an order also choose among tied nodes."""
-    is_random = order.seed and _varies_ties(options)
-    return replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if is_random else options
+    if not (order.seed and _varies_ties(options)):
+        return options
+    preferences = tuple(late.ties for late in order.late_deletions)
+    return replace(options, tie_break=TieBreak.RANDOM, seed=order.seed, tie_preferences=preferences)
 
 
 def _varies_ties(options: SchedulingOptions) -> bool:

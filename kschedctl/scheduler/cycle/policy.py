@@ -92,10 +92,21 @@ class SchedulingPolicy(Struct, frozen=True):
             feasible_rows: int64 (F,), rows in the order of the search.
             node_names: Node names by row.
         """
+        if self.options.tie_preferences:
+            tied_positions = self._preferred(pod, tied_positions, feasible_rows, node_names)
         make_rng = partial(seeded_rng, self.options.seed, RandomPurpose.NODE, pod)
         rule = self.options.tie_break
         are_random = self._ties_are_random(pod)
         return int(feasible_rows[break_tie(tied_positions, feasible_rows, node_names, rule, are_random, make_rng)])
+
+    def _preferred(self, pod: PodRecord, tied_positions: Ints, feasible_rows: Ints, node_names: list[str]) -> Ints:
+        owner = pod.pod.metadata.controller
+        controller = pod.namespace, owner and owner.name
+        preferences = self.options.tie_preferences
+        own = [each for each in preferences if (each.namespace, each.controller) == controller]
+        nodes = frozenset[str]().union(*(each.nodes for each in own or preferences))
+        is_preferred = [(node_names[row] in nodes) == bool(own) for row in feasible_rows[tied_positions].tolist()]
+        return tied_positions[is_preferred] if any(is_preferred) else tied_positions
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
         """Return kube-scheduler's limits on preemption candidates, or None to try every node."""
