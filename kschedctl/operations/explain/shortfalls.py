@@ -43,11 +43,12 @@ from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
 from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired, unready_among
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import key_of, pod_template
 
 if TYPE_CHECKING:
     from kschedctl.advice.fix import Fix
@@ -79,7 +80,7 @@ def explain_missing_first(
             stuck = StuckWorkloads(request.base_cluster, None, key)
             yield from map(explain, stuck.pending)
             yield from (report for report in stuck.reports if report.shortfall is not None)
-            if any(report.kueue for report in stuck.reports):
+            if any(report.kueue or _is_abort(report) for report in stuck.reports):
                 continue  # one more pod would wait for the same reason
             if stuck.cluster.input.lacks_nodes(stuck.cluster.session) and stuck.has_missing_pods:
                 continue  # one more pod would only add a doubt
@@ -158,6 +159,10 @@ def _is_consequence(report: Explanation) -> bool:
     return report.shortfall is not None and report.shortfall.blocked_by.code in CONSEQUENCES
 
 
+def _is_abort(report: Explanation) -> bool:
+    return report.shortfall is not None and report.shortfall.blocked_by.code == ROLLOUT_ABORTED
+
+
 def _with_rule(shortfall: Shortfall) -> Shortfall:
     if shortfall.record is None or shortfall.reason.stage is not Stage.CREATE:
         return shortfall
@@ -166,9 +171,20 @@ def _with_rule(shortfall: Shortfall) -> Shortfall:
 
 
 class StuckWorkloads:
-    """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
+    """The pods that a cluster lacks, optionally only in one namespace or of one workload.
 
-    def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
+    An aborted rollout lacks none, and its old revision still serves, so it counts only `with_aborts`.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        namespace: str | None = None,
+        workload: WorkloadKey | None = None,
+        *,
+        with_aborts: bool = True,
+    ) -> None:
+        self._with_aborts = with_aborts
         self.cluster = cluster
         self.namespace = namespace
         self._workload = workload
@@ -233,7 +249,34 @@ class StuckWorkloads:
             from kschedctl.operations.explain.partial_input import without_capacity_doubts  # most inputs have Nodes
 
             reports = [without_capacity_doubts(report) if report.verdict == "no" else report for report in reports]
-        return self._with_blocked(reports) if any(report.verdict == "no" for report in reports) else reports
+        if any(report.verdict == "no" for report in reports):
+            reports = self._with_blocked(reports)
+        return [*reports, *map(self._abort_explanation, self._aborted_rollouts())]
+
+    def _aborted_rollouts(self) -> Iterator[AbortedRollout]:
+        for rollout in aborted_rollouts(self._records) if self._with_aborts else ():
+            key = rollout.workload
+            if self.namespace in (None, key.namespace) and self._workload in (None, key, key_of(rollout.replica_set)):
+                yield rollout
+
+    def _abort_explanation(self, rollout: AbortedRollout) -> Explanation:
+        from kschedctl.operations.explain.aborted_rollouts import (  # few clusters have one
+            aborted_shortfall,
+            with_cause_of_retry,
+        )
+
+        def explain_retried(retried: Cluster) -> Iterator[Explanation]:
+            stuck = StuckWorkloads(retried, None, key_of(rollout.replica_set), with_aborts=False)
+            yield from (explain_request(request, with_node_capacities=False) for request in stuck.pending)
+            yield from stuck.reports
+
+        report = self._explanation([aborted_shortfall(rollout)])
+        if report.verdict != "no":
+            return report
+        (report,) = self._with_blocked([report])
+        if self.cluster.input.lacks_nodes(self.cluster.session):
+            return report
+        return with_cause_of_retry(report, rollout, self.cluster, explain_retried)
 
     def _with_start_fixes(self, reports: Sequence[Explanation]) -> Iterator[Explanation]:
         start_fixes = StartFixes(self.cluster)
@@ -275,7 +318,10 @@ class StuckWorkloads:
 
     def _blocked_pod(self, key: WorkloadKey, *, is_missing: bool) -> Pod | None:
         store = self._records.store
-        if is_missing and (workload := store.ownership.workload(key)):
+        # A custom resource has no template of its own, but the ReplicaSet that was asked about has.
+        if is_missing and (
+            workload := store.ownership.workload(key) or store.ownership.workload(self._workload or key)
+        ):
             return next_pod(self._records, workload)
         if key not in self._unready_pods:
             unready = unready_among(store, store.descendant_pods(key))

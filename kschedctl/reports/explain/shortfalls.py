@@ -78,6 +78,8 @@ def shortfall_subject(shortfall: ShortfallReport) -> ScreenSubject:
     name = short_name(workload)
     if shortfall.blocked_by.code == "job-failed":
         state = f"Job {name} has failed" if workload.kind == "Job" else f"a Job of {name} has failed"
+    elif shortfall.blocked_by.code == "rollout-aborted":
+        state = f"the update of {workload.kind} {name} was aborted"
     else:
         state = present_state(shortfall_status(shortfall), shortfall.blocked_by.stage)
 
@@ -91,8 +93,10 @@ def shortfall_rows(shortfall: ShortfallReport) -> list[tuple[str, str]]:
     """Return the counts and the whole message, for `-o wide`."""
     ready = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.desired else ""
     title = f"{shortfall.workload.kind} {short_name(shortfall.workload)}"
+    is_aborted = shortfall.blocked_by.code == "rollout-aborted"
+    state = "has aborted its update" if is_aborted else f"is short of {plural(shortfall.count, 'pod')}"
     rows = [
-        ("workload", f"{title} is short of {plural(shortfall.count, 'pod')}{ready}"),
+        ("workload", f"{title} {state}{ready}"),
         ("message", shortfall.blocked_by.message),
     ]
     return [*rows, ("note", shortfall.remark)] if shortfall.remark else rows
