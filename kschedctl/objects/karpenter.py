@@ -19,6 +19,9 @@ from kschedctl.objects.meta import (
 from kschedctl.objects.node import Taint
 
 CONTROLLER_IMAGE: Final = "karpenter/controller"
+PREFERENCE_POLICIES: Final = ("Respect", "Ignore")
+UNREAD_SETTING: Final = "Unread"
+"""Stands for a value that is not in the Deployment itself, such as one from a ConfigMap."""
 DISRUPTION_COST: Final = "karpenter.sh/disruption-cost"
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 DISRUPTED_TAINT: Final = Taint(key="karpenter.sh/disrupted", effect="NoSchedule")

@@ -141,6 +141,12 @@ SIDECAR_PORTS_COUNT: Final = ChangedDefault(
     "counts the host ports of sidecars",
     source=f"{_KARPENTER_1_16}scheduling/hostportusage.go, GetHostPorts",
 )
+READS_PREFERENCE_POLICY: Final = ChangedDefault(
+    (1, 4),
+    (),
+    "has the setting PREFERENCE_POLICY",
+    source="kubernetes-sigs/karpenter v1.4.0: pkg/operator/options/options.go; the same file in v1.3.0",
+)
 CHEAP_NODE_IS_EMPTY: Final = ChangedDefault(
     (1, 14),
     (),

@@ -21,7 +21,7 @@ from kschedctl.objects.cluster_autoscaler import (
     NodeGroupStatus,
 )
 from kschedctl.objects.containers import Container
-from kschedctl.objects.karpenter import CONTROLLER_IMAGE
+from kschedctl.objects.karpenter import CONTROLLER_IMAGE, PREFERENCE_POLICIES, UNREAD_SETTING
 from kschedctl.objects.meta import Int32, KubeObject, TopLevel
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
@@ -177,9 +177,7 @@ def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw
             continue
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
-            data = _container_data(raw_object, index)
-            argument_lists = [data[key] for key in ("command", "args") if isinstance(data.get(key), list)]
-            command_words = [str(word) for word_list in argument_lists for word in word_list]
+            command_words = _command_words(_container_data(raw_object, index))
             return replace(obj, kschedctl_autoscaler=_parse_command(container, command_words))
     return obj
 
@@ -190,13 +188,29 @@ def _container_data(raw_object: Mapping[str, Any] | msgspec.Raw | memoryview, in
 
 
 def _with_karpenter_settings(deployment: _T, container_data: Mapping[str, Any]) -> _T:
-    """Keep one number of the environment, which may also hold secrets."""
+    """Keep two settings of the environment, which may also hold secrets. A flag overrides its variable."""
     variables = container_data.get("env")
     for variable in variables if isinstance(variables, list) else ():
-        is_overhead = isinstance(variable, Mapping) and variable.get("name") == "VM_MEMORY_OVERHEAD_PERCENT"
-        if is_overhead and re.fullmatch(r"0|0?\.[0-9]{1,9}", value := str(variable.get("value"))):
+        if not isinstance(variable, Mapping):
+            continue
+        name = variable.get("name")
+        value = str(variable.get("value"))
+        if name == "VM_MEMORY_OVERHEAD_PERCENT" and re.fullmatch(r"0|0?\.[0-9]{1,9}", value):
             deployment = replace(deployment, kschedctl_vm_memory_overhead=float(value))
+        elif name == "PREFERENCE_POLICY":
+            deployment = _with_preference_policy(deployment, value)
+    for value in re.findall(r"(?:^| )--?preference-policy[= ](\S+)", " ".join(_command_words(container_data))):
+        deployment = _with_preference_policy(deployment, value)
     return deployment
+
+
+def _with_preference_policy(deployment: _T, value: str) -> _T:
+    return replace(deployment, kschedctl_preference_policy=value if value in PREFERENCE_POLICIES else UNREAD_SETTING)
+
+
+def _command_words(container_data: Mapping[str, Any]) -> list[str]:
+    word_lists = (container_data.get(key) for key in ("command", "args"))
+    return [str(word) for word_list in word_lists if isinstance(word_list, list) for word in word_list]
 
 
 def _parse_command(container: Container, command_words: Sequence[str]) -> AutoscalerCommand:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import Struct
 
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.constraints import TopologySpreadConstraint
-from kschedctl.products.add_on_versions import Version
+from kschedctl.products.add_on_versions import KARPENTER, READS_PREFERENCE_POLICY, Version
 
 
 class KarpenterSettings(Struct, frozen=True, kw_only=True):
@@ -27,3 +30,13 @@ class KarpenterSettings(Struct, frozen=True, kw_only=True):
     default_spread: tuple[TopologySpreadConstraint, ...] = ()
     now: int | None = None
     try_all_ties: bool = False
+
+
+def preference_policy(deployments: Sequence[Deployment]) -> str:
+    """Return the PREFERENCE_POLICY that Karpenter's Deployment sets, if its version has that setting."""
+    for deployment in deployments:
+        if deployment.kschedctl_preference_policy and deployment.spec.replicas != 0:
+            version = KARPENTER.version([deployment])
+            is_too_old = bool(version) and version < READS_PREFERENCE_POLICY.since
+            return "" if is_too_old else deployment.kschedctl_preference_policy
+    return ""

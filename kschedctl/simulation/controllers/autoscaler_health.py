@@ -234,7 +234,9 @@ def _settings(obj: TopLevel | None) -> object:
     if isinstance(obj, Deployment):
         if obj.spec.replicas == 0:
             return None  # `autoscaler_outage` covers a stopped one
-        return (obj.kschedctl_vm_memory_overhead,) if _runs_karpenter(obj) else obj.kschedctl_autoscaler
+        if _runs_karpenter(obj):
+            return obj.kschedctl_vm_memory_overhead, obj.kschedctl_preference_policy == "Ignore"
+        return obj.kschedctl_autoscaler
     return obj.kschedctl_priorities if isinstance(obj, AutoscalerConfigMap) else None
 
 

@@ -24,7 +24,7 @@ from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.autoscaling.karpenter.reasons import PoolDiagnosis
 from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE
 from kschedctl.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, scheduler_unit
-from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
+from kschedctl.autoscaling.karpenter.settings import KarpenterSettings, preference_policy
 from kschedctl.autoscaling.results import (
     AutoscalerName,
     DeadZoneLaunch,
@@ -102,6 +102,7 @@ class KarpenterInputs:
                 types = self.types_by_pool[pool.name] = node_pool_types(api_state, pool)
                 self._usable_pools.append((pool, types.table.excluding_domains(api_state.autoscaling.failed_domains)))
         self._version = KARPENTER.version(api_state.all(Deployment))
+        self.preference_policy = preference_policy(api_state.all(Deployment))
         self.has_partial_types = any(types.is_partial for types in self.types_by_pool.values())
         sample_pods = [pod for types in self.types_by_pool.values() for pod in types.sample_daemon_pods]
         self._daemon_pods = list(daemon_pods(api_state, sample_pods))
@@ -117,7 +118,11 @@ class KarpenterInputs:
             daemon_pods=self._daemon_pods,
             pending_pods=pending_pods,
             settings=KarpenterSettings(
-                version=self._version, try_all_ties=True, relax_min_values=self.has_partial_types, now=now
+                version=self._version,
+                ignore_preferences=self.preference_policy == "Ignore",
+                try_all_ties=True,
+                relax_min_values=self.has_partial_types,
+                now=now,
             ),
         )
 

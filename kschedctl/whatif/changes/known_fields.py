@@ -100,6 +100,8 @@ def has_whole_template(obj: TopLevel, document: Mapping[str, Any]) -> bool:
 def with_summaries(old: TopLevel, new: TopLevel, patched: PartialDocument) -> TopLevel:
     """Attach what a patch did to the omitted fields. `patched.whole_paths` are only those that it wrote."""
     new = _with_field_digests(new, patched)
+    if isinstance(new, Deployment) and any(path[-1:] in (("containers",), ("env",)) for path in patched.whole_paths):
+        new = replace(new, kschedctl_preference_policy="")  # the new list says whether it is still set
     if isinstance(new, Deployment) and any(map(_is_command, patched.whole_paths)):
         new = with_autoscaler_command(replace(new, kschedctl_autoscaler=None), patched.new)
     elif any("env" in path for path in patched.whole_paths):

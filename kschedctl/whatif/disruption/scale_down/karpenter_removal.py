@@ -23,7 +23,7 @@ from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
 from kschedctl.autoscaling.karpenter.pins import Pin, PinKind
 from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
 from kschedctl.autoscaling.karpenter.provisioner import Provisioner
-from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter import UNREAD_SETTING, NodePool
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -38,6 +38,7 @@ _RESPECTS_PREFERENCES: Final = (
     "assuming Karpenter's default PREFERENCE_POLICY=Respect, which treats preferences as rules"
 )
 _UNLESS_SPOT_TO_SPOT: Final = "unless the SpotToSpotConsolidation feature gate is on"
+_UNLESS_IGNORED: Final = "unless Karpenter's PREFERENCE_POLICY, whose value the input lacks, is Ignore"
 _UNLESS_CHEAPER: Final = "unless a cheaper node can replace this one"
 _IGNORES_DRA: Final = "unless Karpenter sets IGNORE_DRA_REQUESTS=false"
 
@@ -77,9 +78,14 @@ class KarpenterRemovals:
         assumptions = [*removal.assumptions, *self._cluster_assumptions]
         if removal.blockers and self._inputs.has_partial_types and _NO_PRICES not in assumptions:
             assumptions.append(_PARTIAL_TYPES)
-        if any(blocker.is_preference for blocker in removal.blockers):
+        if any(blocker.is_preference for blocker in removal.blockers) and not self._inputs.preference_policy:
             assumptions.append(_RESPECTS_PREFERENCES)
-        return replace(removal, assumptions=assumptions)
+        return replace(removal, blockers=list(map(self._with_policy_doubt, removal.blockers)), assumptions=assumptions)
+
+    def _with_policy_doubt(self, blocker: ScaleDownBlocker) -> ScaleDownBlocker:
+        if not (blocker.is_preference and self._inputs.preference_policy == UNREAD_SETTING):
+            return blocker
+        return replace(blocker, condition=", or ".join(filter(None, (blocker.condition, _UNLESS_IGNORED))))
 
     def _decide(self, node: Node, pool: NodePool, provisioner: Provisioner) -> Removal:
         if blockers := list(_unschedulable_pod_blockers(node, provisioner)):

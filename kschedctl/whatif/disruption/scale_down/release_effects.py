@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 
 from kschedctl.autoscaling.karpenter.requirements import build_terms
+from kschedctl.autoscaling.karpenter.settings import preference_policy
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, Ec2NodeClass, NodeClaim, NodePool
@@ -97,6 +98,7 @@ def _autoscaler_settings(api_state: ApiState) -> object:
         {pool.name: pool.spec for pool in api_state.all(NodePool)},
         {node_class.name: node_class.spec for node_class in api_state.all(Ec2NodeClass)},
         {obj.full_name: obj.kschedctl_autoscaler for obj in api_state.all(Deployment) if obj.kschedctl_autoscaler},
+        preference_policy(api_state.all(Deployment)) == "Ignore",
     )
 
 
