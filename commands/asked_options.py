@@ -163,7 +163,9 @@ def _options_without_effect(context: Context, flags: set[str]) -> Iterator[str]:
     tries_failures = command == "check" or is_overview or plans_for_failures or "--survive" in flags
     if values.get("all_namespaces") and command not in ("explain", "preempt", "check"):
         yield f"--all-namespaces has no effect, because {command} selects no pods by namespace"
-    if "--fail-mode" in flags and not tries_failures and flags.isdisjoint(_FAILURE_FLAGS):
+    # A DaemonSet's update does not wait for a node that has just failed, if that is going to be deleted.
+    may_skip_failed_node = values.get("fail_mode") == "gone" and (has_manifests or not flags.isdisjoint(_PATCH_FLAGS))
+    if "--fail-mode" in flags and not (tries_failures or may_skip_failed_node) and flags.isdisjoint(_FAILURE_FLAGS):
         yield "--fail-mode has no effect, because no node fails; use it with --remove-node or --fail-domain"
     if "--rollout" in flags and flags.isdisjoint(_PATCH_FLAGS):
         if not has_manifests:

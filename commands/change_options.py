@@ -37,6 +37,7 @@ class SimulationFields(ChangeSetFields):
     """The arguments of `SimulationOptions` that `ChangeOptions` sets."""
 
     rollout: RolloutMode
+    deletes_failed_nodes: bool
 
 
 def _change_option(change_type: str, description: str = "") -> Any:
@@ -156,7 +157,8 @@ class ChangeOptions(Struct, frozen=True):
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
     ) -> SimulationFields:
         """Like `change_set`, for the commands whose request is a `SimulationOptions`."""
-        return {**self.change_set(change_args, paths, namespace), "rollout": self.rollout}
+        change_set = self.change_set(change_args, paths, namespace)
+        return {**change_set, "rollout": self.rollout, "deletes_failed_nodes": self.fail_mode is FailMode.GONE}
 
     def _context(self, namespace: str | None) -> ChangeContext:
         from kschedctl.whatif.changes.change_context import ChangeContext

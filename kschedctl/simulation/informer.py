@@ -18,7 +18,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.pod_creation import PodCreation, uses_quota
+from kschedctl.simulation.pod_creation import PodCreation, is_only_stored, uses_quota
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
@@ -195,8 +195,10 @@ class Informer:
         untracked_namespaces = {quota.namespace for quota in quotas if not session.quotas.quotas_in(quota.namespace)}
         session.set_objects(session.cluster.objects.updated(upserted, deleted))
         for namespace in untracked_namespaces:
-            pods = (pod for pod in api_state.pods_in(namespace) if pod_key(pod) not in api_state.uncreated_pods)
+            pods = [pod for pod in api_state.pods_in(namespace) if pod_key(pod) not in api_state.uncreated_pods]
             session.quotas.recount(namespace, map(session.admission.admit_existing, filter(uses_quota, pods)))
+            for pod in (pod for pod in pods if is_only_stored(api_state, pod)):
+                session.quotas.charge(session.admission.admit_existing(pod), only_stored=True)
 
 
 def _is_ahead(tracked_pod: TrackedPod) -> bool:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.quota import (
+    STORED_PODS,
     QuotaShortage,
     first_exceeded_entry,
     matches_scopes,
@@ -44,6 +45,18 @@ class QuotaEntry(NamedTuple):
     name: str
 
 
+class _Charge(NamedTuple):
+    """Pods that start to count, or with a negative number stop. Those that are `only_stored` count as objects."""
+
+    pod: AdmittedPod
+    pod_count: int
+    only_stored: bool = False
+
+    def usage(self, quota: ResourceQuota) -> _Usage:
+        usage = total_usage(quota, [self.pod] * abs(self.pod_count))
+        return {name: ZERO if self.only_stored and name != STORED_PODS else amount for name, amount in usage.items()}
+
+
 class QuotaLedger:
     """Tracks quota usage. Forks undo its changes.
 
@@ -61,7 +74,7 @@ class QuotaLedger:
         self._loaded_records = loaded_records
         self._indexed_object_store: object = None
         self._quotas_by_namespace: dict[str, list[ResourceQuota]] = {}
-        self._charges_by_namespace: dict[str, list[tuple[AdmittedPod, int]]] = {}
+        self._charges_by_namespace: dict[str, list[_Charge]] = {}
         self._running_totals_by_quota: dict[str, tuple[ResourceQuota, list[_Usage]]] = {}
         """For each quota, the usage after each of the first changes in its namespace."""
         self._peaks: dict[QuotaEntry, Quantity] | None = None
@@ -84,20 +97,20 @@ class QuotaLedger:
                 self._quotas_by_namespace.setdefault(quota.namespace, []).append(quota)
         return self._quotas_by_namespace.get(namespace, ())
 
-    def charge(self, pod: AdmittedPod, pod_count: int = 1) -> None:
-        """Count a new pod, or with a negative number stop counting a deleted one."""
+    def charge(self, pod: AdmittedPod, pod_count: int = 1, *, only_stored: bool = False) -> None:
+        """Count a new pod, or with a negative number stop counting a deleted one. `only_stored` is for count/pods."""
         if self.quotas_in(pod.namespace):
-            self._charges_by_namespace.setdefault(pod.namespace, []).append((pod, pod_count))
+            self._charges_by_namespace.setdefault(pod.namespace, []).append(_Charge(pod, pod_count, only_stored))
             self._cluster.journal.record(lambda: self._undo_last_charge(pod.namespace), visible_to_plugins=False)
 
     def recount(self, namespace: str, pods: Iterable[AdmittedPod]) -> None:
         """Count exactly these pods. Usage is not tracked while a namespace has no quota."""
         charged_pods = [
-            *((pod, 1) for pod in self._loaded_pods.get(namespace, ())),
+            *(_Charge(pod, 1) for pod in self._loaded_pods.get(namespace, ())),
             *self._charges_by_namespace.get(namespace, ()),
         ]
-        for pod, pod_count in (*charged_pods, *((pod, -1) for pod in pods)):
-            self.charge(pod, -pod_count)
+        for pod, pod_count, only_stored in (*charged_pods, *(_Charge(pod, -1) for pod in pods)):
+            self.charge(pod, -pod_count, only_stored=only_stored)
 
     def _undo_last_charge(self, namespace: str) -> None:
         namespace_charges = self._charges_by_namespace[namespace]
@@ -114,9 +127,9 @@ class QuotaLedger:
             reported = {name: parse_quantity(quota.status.used.get(name, "0")) for name in loaded_usage}
             running_totals = [{name: max(amount, reported[name]) for name, amount in loaded_usage.items()}]
             self._running_totals_by_quota[quota.full_name] = quota, running_totals
-        for pod, pod_count in self._charges_by_namespace.get(quota.namespace, [])[len(running_totals) - 1 :]:
-            charged_usage = total_usage(quota, [pod] * abs(pod_count))
-            apply = add if pod_count > 0 else sub
+        for charge in self._charges_by_namespace.get(quota.namespace, [])[len(running_totals) - 1 :]:
+            charged_usage = charge.usage(quota)
+            apply = add if charge.pod_count > 0 else sub
             running_totals.append(
                 {name: apply(used, charged_usage[name]) for name, used in running_totals[-1].items()}
             )

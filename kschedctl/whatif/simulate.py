@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
@@ -26,6 +27,7 @@ from kschedctl.simulation.controllers.release import install_release
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.stateful_set import WaitingReplicaController
 from kschedctl.simulation.controllers.workloads import WorkloadController
+from kschedctl.simulation.departing_nodes import departing_nodes
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.records import Records
@@ -43,6 +45,7 @@ from kschedctl.whatif.changes.recreation import check_claims_unused, delete_befo
 from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.cuts import has_roomy_pools
+from kschedctl.whatif.next_size import replace_growing_pods
 from kschedctl.whatif.passing_work import end_passing_work
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -82,6 +85,8 @@ class SimulationSpec(Struct, frozen=True):
         set_aside: The result of `pending_beyond_help`. These pods stay out of the verdict.
         counts_own_pending: Keep the pending pods of the `manifests` in the verdict even with `ignore_pending`.
         passing_work: The short Jobs and the CronJobs whose pods finish once all else has settled.
+        replaces_growing_pods: At the end, replace the pods that would then be larger, although no rollout does so.
+        deletes_failed_nodes: The user has said that the Nodes of failed machines are deleted.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -105,6 +110,8 @@ class SimulationSpec(Struct, frozen=True):
     set_aside: frozenset[str] = frozenset()
     counts_own_pending: bool = False
     passing_work: frozenset[WorkloadKey] = frozenset()
+    replaces_growing_pods: bool = False
+    deletes_failed_nodes: bool = False
 
     def ignores(self, pod: TrackedPod) -> bool:
         """Return whether a pod may stay pending, because it already was."""
@@ -390,6 +397,8 @@ def build_api_state(
     api_state.instance_types = instance_types
     if session is not None:
         api_state.configure(session, spec.release)
+        if spec.deletes_failed_nodes:
+            api_state.departing_nodes = _departing_nodes(session.autoscaling.loaded)
     later_changes = delete_before_apply(api_state, spec.manifests, merge_replacements(spec.changes))
     runs_in_phases = runs_in_phases and spec.replay is None  # a replay is not idle until its end, so nothing can wait
     install_release(api_state, spec.manifests, spec.rollout, pruned=spec.pruned, runs_in_phases=runs_in_phases)
@@ -403,12 +412,18 @@ def build_api_state(
     api_state.later_phases = [partial(_start_phase, phase, retrying_session) for phase in later_phases]
     if spec.passing_work and runs_in_phases:
         api_state.later_phases.append(partial(end_passing_work, spec.passing_work))
+    if spec.replaces_growing_pods and runs_in_phases:
+        api_state.later_phases.append(replace_growing_pods)
     # A later phase may add nodes, so that today's pod limits say nothing.
     has_new_pods = (api_state.deployed or api_state.scaled_workloads) and not later_phases
     if configuration and spec.count_excess_pods and spec.replay is None and has_new_pods:
         limit = None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
         api_state.max_equivalent_pods = None if limit is None else max(limit, spec.min_pods_per_workload)
     return api_state
+
+
+def _departing_nodes(loaded: LoadedCluster) -> frozenset[str]:
+    return loaded.cached(departing_nodes, lambda: departing_nodes(Records(loaded.objects, loaded.headers)))
 
 
 def _start_phase(changes: Sequence[Change], session: Session | None, api_state: ApiState) -> None:

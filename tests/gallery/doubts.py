@@ -188,6 +188,11 @@ _RELEASES = {
         "gate --base base.json", [web(2), INVALID], running(annotated(WEB, HELM), "a1"), base=[WEB, INVALID]
     ),
     "helm-history-unknown": failed_helm_revision(),
+    "larger-replacements": ask(
+        "gate --max-utilization cpu=70%",
+        [m.stateful_set("db", 2, m.pod_spec(3000), updateStrategy={"type": "OnDelete"})],
+        running(m.stateful_set("db", 2, m.pod_spec(500), updateStrategy={"type": "OnDelete"}), "a1", "b1"),
+    ),
     "manifests-unused": ask(
         "gate scenario.json", [WEB], scenario=scenario({"schedulable": "all"}, manifests=["jobs.json"]), jobs=job()
     ),

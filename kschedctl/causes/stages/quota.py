@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Self
 from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REPLICA_SET_COUNT
-from kschedctl.admission.quota import QuotaShortage, matches_scopes, recorded_shortages, total_usage
+from kschedctl.admission.quota import STORED_PODS, QuotaShortage, matches_scopes, recorded_shortages, total_usage
 from kschedctl.admission.refusal_wording import overhead_evidence, quota_shortage_text
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.causes.base import BlockedWorkload, FixOrder, Remark
@@ -34,6 +34,7 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
 from kschedctl.objects.wording import Wording, describe_command
 from kschedctl.products.sidecar_injectors import injector_of
+from kschedctl.simulation.pod_creation import is_only_stored
 from kschedctl.simulation.quota import multiply
 from kschedctl.simulation.records import Records, loaded_records
 from kschedctl.simulation.session import Session
@@ -109,7 +110,12 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 background += overhead
                 side_issues += overhead if is_overdrawn or too_large else ()
         if shortages and not (too_large or holds_no_pod):
-            background += self._usage_today(shortages[0], cluster)
+            if _counts_pods_of_failed_node(shortages[0], entry, cluster):
+                background.append(
+                    f"The pods of an unreachable node count for {STORED_PODS} until its Node is deleted."
+                )
+            else:
+                background += self._usage_today(shortages[0], cluster)
         states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
         cause = replace(
             cause,
@@ -480,3 +486,13 @@ def excess_requests(spec: PodSpec, session: Session) -> Iterator[tuple[str, str]
         if 0 < largest < requested:
             _, largest_text = format_distinct_amounts(resource, (requested, largest))
             yield resource, largest_text
+
+
+def _counts_pods_of_failed_node(limit: QuotaShortage, entry: BlockedWorkload, cluster: SettledState) -> bool:
+    """A lost pod leaves room for its replacement, unless it stays. The trial of a loss is undone by now."""
+    if limit.name != STORED_PODS or cluster.result is None:
+        return False
+    if entry.during in ("node-loss", "zone-loss"):
+        return limit.used == limit.hard
+    api_state = cluster.result.api_state
+    return any(is_only_stored(api_state, pod) for pod in api_state.pods_in(entry.workload.namespace))

@@ -133,9 +133,8 @@ def _with_largest_size(
         losses.learn_doubts(after.outcomes)
         verdict = after.verdict
         doubts = {caveat.code for caveat in verdict.simulation.cluster.caveats if caveat.is_open}
-        return (
-            FixOutcome() if verdict.passed and doubts.isdisjoint(("order-dependent", "base-outdated")) else NO_BETTER
-        )
+        is_certain = doubts.isdisjoint(("order-dependent", "base-outdated", "larger-replacements"))
+        return FixOutcome() if verdict.passed and is_certain else NO_BETTER
 
     keys = [key_of_named(entry.workload) for entry in blocked]
     definitions = definitions_of(cluster, baseline.release)

@@ -13,6 +13,7 @@ from kschedctl.causes.base import named
 from kschedctl.findings.checks.replacements import replacement_findings
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.failed_trials import MAX_TRIALS, FailedLosses, disruption_simulations
+from kschedctl.operations.gate.next_size import next_size_findings
 from kschedctl.operations.gate.scenario_orders import without_trials
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -79,15 +80,16 @@ def scenario_advice(
         ):
             return FixOutcome(failing[:MAX_TRIALS])
         results = outcomes
+        comparison = None
         question = replace(baseline.question, changes=result.spec.changes)
         changed = replace(
             baseline, cluster=cluster.with_session(trial.session), question=question, release=trial.release
         )
         if result is not first and baseline.judges_change:
             # Comparing the losses takes many runs, so it waits until all else passes.
-            results, _ = replace(changed, expectations=without_trials(expectations)).check(result)
+            results, comparison = replace(changed, expectations=without_trials(expectations)).check(result)
             if expectations != without_trials(expectations) and all(outcome.passed for outcome in results):
-                results, _ = changed.check(result)
+                results, comparison = changed.check(result)
         elif result is not first:  # nothing is excused, so the first failures are enough
             inputs = changed.inputs(trial.release)
             results = check_expectations(expectations, result, trial.release, inputs, max_findings=MAX_TRIALS)
@@ -111,7 +113,10 @@ def scenario_advice(
             return failures_of_checks(blockers, result)
         caveats = (caveat for caveat in caveats_of(result, trial.release) if caveat.code not in known)
         has_race = any(not doubt.is_shared for outcome in results for doubt in outcome.loss_doubts)
-        return replace(failures_of_checks(caveats, result, is_blocked=stays_blocked), depends_on_order=has_race)
+        later = next_size_findings(changed, result, results, comparison)
+        doubt = next((each.message for each in later if caveat_of(each, cluster.allowed_caveats).is_open), "")
+        outcome = failures_of_checks(caveats, result, is_blocked=stays_blocked)
+        return replace(outcome, depends_on_order=has_race, doubt=doubt)
 
     trial_kinds = (
         expectations.survives_nodes,

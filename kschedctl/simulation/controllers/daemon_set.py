@@ -15,6 +15,7 @@ from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutWait, WorkloadRollout
 from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_pods
+from kschedctl.simulation.stages import DeletionNote
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.workloads import WorkloadKey
@@ -99,6 +100,17 @@ def delete_excess_pods(api_state: ApiState, daemon_set: DaemonSet, old_pods: Seq
     return [pod for pod in old_pods if pod.name in old_names]
 
 
+def _leave_departing_nodes(api_state: ApiState, daemon_set: DaemonSet) -> None:
+    """Delete a DaemonSet's pods on the Nodes that are about to be deleted, as upstream PodGC then does."""
+    pods = [pod for pod in api_state.pods_of(daemon_set) if pinned_node(pod) in api_state.departing_nodes]
+    for pod in pods:
+        api_state.delete_pod(pod, reason=FreedBy.DELETION)
+    if names := sorted(set(map(pinned_node, pods))):
+        subject = f"Nodes {format_names(names)}, which have" if names[1:] else f"Node {names[0]}, which has"
+        note = DeletionNote(f"DaemonSet updates finish only after the deletion of {subject} just become unreachable")
+        api_state.notes += [] if note in api_state.notes else [note]
+
+
 class DaemonSetRollout(WorkloadRollout):
     """Replaces the pod on each node within `maxUnavailable` or `maxSurge`. Unready pods are replaced first."""
 
@@ -106,6 +118,10 @@ class DaemonSetRollout(WorkloadRollout):
         self, api_state: ApiState, workload: DaemonSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         self._deleted_pod_by_node: dict[str, Key] = {}
+        if departing_nodes := api_state.departing_nodes:
+            _leave_departing_nodes(api_state, workload)
+            new_pods = [pod for pod in new_pods if pinned_node(pod) not in departing_nodes]
+            updated_pods = [pod for pod in updated_pods if pinned_node(pod) not in departing_nodes]
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
         self._target_nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}

@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.admission.quota import STORED_PODS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.modes import FailMode
@@ -59,16 +60,18 @@ def _sensitive_losses(
     cluster = settled.session.cluster
     label_counts = Counter(label for node in settled.api_state.nodes for label in node.metadata.labels.items())
     for unit, count in tolerance.counts:
-        tried = set[int]()
+        tried = set[tuple[int, int]]()
         for loss in possible_losses(settled, unit, count, tolerance.unreached):
             rows = [cluster.nodes.row_of[node] for node in loss.nodes]
-            pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
+            pods = [cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row]]
+            # Under count/pods, it also matters how many stay.
+            stored = Counter(pod.namespace for pod in pods if _counts_stored_pods(settled, pod.namespace))
             lost_labels = Counter(
                 label for row in rows for label in cluster.nodes.objects[row].metadata.labels.items()
             )
             lost_domains = {label[0] for label, lost in lost_labels.items() if lost == label_counts[label]}
             sensitive = {
-                pod.pod_class.index
+                (pod.pod_class.index, stored[pod.namespace])
                 for pod in pods
                 if _may_depend_on_mode(settled, pod, lost_domains)
                 if workloads is None or root_owner(pod.pod, cluster.objects) in workloads
@@ -100,4 +103,9 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Cont
             for constraint in spec.topology_spread_constraints
         )
         or simulator.session.autoscaling.enabled
+        or _counts_stored_pods(simulator, pod.namespace)
     )
+
+
+def _counts_stored_pods(simulator: Simulator, namespace: str) -> bool:
+    return any(STORED_PODS in quota.spec.hard for quota in simulator.session.quotas.quotas_in(namespace))

@@ -16,7 +16,7 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
 
-_SPARE_CAPACITY_RULES: Final = (
+SPARE_CAPACITY_RULES: Final = (
     ExpectationRule.SURVIVES,
     ExpectationRule.MAX_UTILIZATION,
     ExpectationRule.HEADROOM,
@@ -31,7 +31,7 @@ def excusing_cron_jobs(results: Sequence[ExpectationResult], reach: ChangeReach)
 
     What holds without any excuse during their runs also holds between them.
     """
-    is_excused = any(each.excused or each.loss_doubts for each in results if each.rule in _SPARE_CAPACITY_RULES)
+    is_excused = any(each.excused or each.loss_doubts for each in results if each.rule in SPARE_CAPACITY_RULES)
     if not (is_excused and all(result.passed for result in results)):
         return frozenset()
     before = reach.impact.before
@@ -50,7 +50,7 @@ def with_failures_between_runs(
     """Add to some passing results what fails, or may, while the CronJobs do not run."""
     names = format_names(sorted(key.full_name for key in cron_jobs), 2)
     premise = f"That is between the runs of CronJob{'s' * (len(cron_jobs) > 1)} {names}."
-    by_field = {result.field: result for result in between_results if result.rule in _SPARE_CAPACITY_RULES}
+    by_field = {result.field: result for result in between_results if result.rule in SPARE_CAPACITY_RULES}
     combined = []
     for result in results:
         other = by_field.get(result.field)
@@ -74,7 +74,7 @@ def unchanged_run_pods(reach: ChangeReach) -> int:
 
 def with_counted_jobs(result: ExpectationResult, reach: ChangeReach) -> ExpectationResult:
     """Name the Jobs of a change that take the capacity which a violation lacks, since they look temporary."""
-    if result.passed or result.rule not in _SPARE_CAPACITY_RULES:
+    if result.passed or result.rule not in SPARE_CAPACITY_RULES:
         return result
     api_state = reach.impact.after.api_state
     keys = (key for key in sorted(reach.impact.demanding) if key.kind == "Job")

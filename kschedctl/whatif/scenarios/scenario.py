@@ -112,6 +112,11 @@ class Scenario(Struct, frozen=True):
         """What happens to the running pods of workloads that the manifests update."""
         return self.context.rollout
 
+    @property
+    def deletes_failed_nodes(self) -> bool:
+        """Whether it says that the Nodes of failed machines are deleted."""
+        return self.context.fail_mode is FailMode.GONE and not self.context.is_fail_mode_assumed
+
     def locate_field(self, *path: str | int) -> Place:
         """Return the source location of a field."""
         return self.document.place(*path)

@@ -42,6 +42,8 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
         effects: How long evicted pods hold their resources.
         single_pass: Try each pod only once. Implies immediate effects.
         ignore_pending: Keep pods that were already pending out of the verdict.
+        replaces_growing_pods: At the end, replace the pods that would then be larger, although no rollout does so.
+        deletes_failed_nodes: Expect a Node that has just become unreachable to be deleted.
     """
 
     rollout: RolloutMode = RolloutMode.ROLLING
@@ -49,6 +51,8 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
     effects: EffectsModel = EffectsModel.IN_FLIGHT
     single_pass: bool = False
     ignore_pending: bool = False
+    replaces_growing_pods: bool = False
+    deletes_failed_nodes: bool = False
 
     @classmethod
     def of(cls, source: object, **overrides: Any) -> Self:

@@ -1,0 +1,83 @@
+"""Growth that starts no rollout, as under `OnDelete` or by a LimitRange's default. It comes with each next pod."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from typing import NamedTuple
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.replacement import rebuild_from_template, replacement_for
+from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.tracked_pod import Deletion, FreedBy, PodOrigin
+from kschedctl.workloads import WorkloadKey
+
+
+class Growth(NamedTuple):
+    """The request of a pod for one resource, and that of its replacement, in the scheduler's units."""
+
+    resource: str
+    before: int
+    after: int
+
+
+class _Successor(NamedTuple):
+    """The pod that a controller would submit, and whether it is a copy of the old one."""
+
+    pod: Pod
+    is_copy: bool
+
+
+def waiting_growth(api_state: ApiState) -> Mapping[WorkloadKey, Growth]:
+    """Return the workloads of a settled cluster whose running pods request less than their replacements would."""
+    return {api_state.workload_of(pod): growth for pod, growth in _growing_pods(api_state)}
+
+
+def replace_growing_pods(api_state: ApiState) -> None:
+    """Replace those pods. That happens some day and not in the question's time, so nothing waits for the old ones."""
+    for pod, _ in list(_growing_pods(api_state)):
+        successor = _successor(api_state, pod)
+        assert successor is not None
+        api_state.freed_by[pod_key(pod)] = FreedBy.COMPLETION
+        api_state.finish_pod(pod)
+        api_state.create_pod(successor.pod, PodOrigin.DISPLACED, is_admitted=successor.is_copy)
+
+
+def _growing_pods(api_state: ApiState) -> Iterator[tuple[Pod, Growth]]:
+    growth_by_kind: dict[Hashable, Growth | None] = {}
+    for pod in api_state.pods_on(node.name for node in api_state.nodes if not node.is_down):
+        owner = pod.metadata.controller
+        if owner is None or owner.kind == "Job" or pod.is_terminating:  # a Job's pod ends with the size that it has
+            continue
+        # A partition gives the replicas of a StatefulSet different templates.
+        name = pod.name if owner.kind == "StatefulSet" else owner.name
+        requests = tuple((resource, quantity.nano) for resource, quantity in pod_requests(pod.spec).items())
+        if (kind := (pod.namespace, owner.kind, name, requests)) not in growth_by_kind:
+            growth_by_kind[kind] = _growth_of(api_state, pod)
+        if growth := growth_by_kind[kind]:
+            yield pod, growth
+
+
+def _growth_of(api_state: ApiState, pod: Pod) -> Growth | None:
+    """Return the first request that would rise. A replacement that admission refuses has a check of its own."""
+    assert api_state.session is not None
+    successor = _successor(api_state, pod)
+    admitted = successor and api_state.session.admit(successor.pod, existing=successor.is_copy)
+    if not isinstance(admitted, AdmittedPod):
+        return None
+    before = _requests(api_state.session.admission.admit_existing(pod))
+    sizes = (Growth(resource, before.get(resource, 0), amount) for resource, amount in _requests(admitted).items())
+    return min((size for size in sizes if size.after > size.before), default=None)
+
+
+def _requests(pod: AdmittedPod) -> dict[str, int]:
+    return {name: to_saturated_units(name, quantity) for name, quantity in pod_requests(pod.spec).items()}
+
+
+def _successor(api_state: ApiState, pod: Pod) -> _Successor | None:
+    if (copied := replacement_for(api_state, Deletion(pod, PodOrigin.DISPLACED), is_deleted=True)) is None:
+        return None
+    rebuilt = rebuild_from_template(api_state, api_state.loaded, copied)
+    return _Successor(rebuilt or copied, is_copy=rebuilt is None)

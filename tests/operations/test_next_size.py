@@ -1,0 +1,102 @@
+"""Growth that starts no rollout takes spare capacity with each next pod, so a yes must also hold with those."""
+
+import pytest
+
+from tests.support import manifests as m
+from tests.support.pull_requests import app, resource
+
+NODES = [m.node(name, "a") for name in ("a1", "a2", "a3")]
+CODE = "larger-replacements"
+SURVIVE = ("--survive", "nodes=1", "--fail-mode", "gone")
+UTILIZATION = ("--max-utilization", "cpu=70%")
+LIMITS = pytest.mark.parametrize("limit", [SURVIVE, UTILIZATION], ids=["survive", "utilization"])
+ON_DELETE = {"type": "OnDelete"}
+
+
+def vault(cpu, strategy=ON_DELETE, **spec):
+    return [m.stateful_set("vault", 3, m.pod_spec(cpu, **spec), updateStrategy=strategy)]
+
+
+def agent(cpu):
+    return [m.workload("DaemonSet", "agent", m.pod_spec(cpu), updateStrategy=ON_DELETE), app("web", 3, 900)]
+
+
+def defaulted(cpu):
+    limits = [{"type": "Container", "defaultRequest": {"cpu": f"{cpu}m"}}]
+    spec = {"containers": [{"name": "main", "image": "example.com/app:1"}]}
+    return [resource("v1", "LimitRange", "defaults", limits=limits), m.deployment("web", 3, spec)]
+
+
+def doubts(result):
+    caveats = result["simulation"]["cluster"]["caveats"]
+    return [[obj["name"] for obj in caveat["objects"]] for caveat in caveats if caveat["code"] == CODE]
+
+
+@pytest.fixture
+def change(gate):
+    return lambda base, head, *flags, **options: gate(
+        base, head, "--no-fixes", "--strict-caveats", *flags, nodes=NODES, **options
+    )
+
+
+@LIMITS
+@pytest.mark.parametrize(("sized", "name"), [(vault, "vault"), (agent, "agent"), (defaulted, "web")])
+@pytest.mark.parametrize("flags", [None, (), ("--only-new",)], ids=["base", "alone", "only new"])
+def test_growth_without_rollout_is_a_doubt_if_it_decides(change, limit, sized, name, flags):
+    def ask(cpu):
+        return change(sized(500), sized(cpu), *limit, *(flags or ()), with_base=flags is None)
+
+    done, result = ask(2900)
+
+    assert (done.code, result["passed"], doubts(result)) == (2, True, [[name]])
+    assert ask(1000)[0].code == 0
+
+
+def test_gate_without_spare_capacity_is_not_concerned(change):
+    assert change(vault(500), vault(2900))[0].code == 0
+
+
+@LIMITS
+def test_partition_keeps_the_size_of_the_pods_that_it_holds_back(change, limit):
+    held = {"type": "RollingUpdate", "rollingUpdate": {"partition": 3}}
+
+    assert change(vault(500, held), vault(2900, held), *limit)[0].code == 0
+
+
+def test_slow_pods_are_replaced_without_a_wait(change):
+    slow = {"terminationGracePeriodSeconds": 7200}
+
+    assert change(vault(2100, **slow), vault(2500, **slow), *UTILIZATION)[0].code == 0
+
+
+def test_replacement_without_a_node_is_no_saving(change):
+    base = [*vault(500), app("web", 3, 2000)]
+
+    _, result = change(base, [*vault(2100), base[-1]], *UTILIZATION)
+
+    assert doubts(result) == [["vault"]]
+
+
+@pytest.mark.parametrize(
+    ("web", "expected"), [(app("web", 1, 100, image="example.com/app:2"), 0), (app("web", 4, 100), 2)]
+)
+def test_growth_that_was_waiting_counts_on_both_sides(change, web, expected):
+    running = [*vault(500), app("web", 1, 100)]
+
+    done, _ = change([*vault(2900), running[-1]], [*vault(2900), web], *UTILIZATION, running=running)
+
+    assert done.code == expected
+
+
+def test_waiting_growth_does_not_excuse_more_of_it(change):
+    assert doubts(change(vault(2900), vault(3000), *UTILIZATION, running=vault(500))[1]) == [["vault"]]
+    assert change(vault(3000), vault(2900), *UTILIZATION, running=vault(500))[0].code == 0
+
+
+def test_fix_that_holds_only_for_the_old_pods_has_a_doubt(gate):
+    base = [*vault(500), app("web", 1, 1000)]
+
+    _, result = gate(base, [*vault(3900), app("web", 8, 1000)], *UTILIZATION, nodes=NODES)
+
+    assert result["fixes"]
+    assert all("until the pods of StatefulSet shop/vault" in fix["doubt"] for fix in result["fixes"])
