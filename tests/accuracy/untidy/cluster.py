@@ -43,11 +43,11 @@ class UnusableScenarioError(Exception):
 
 
 class Cluster:
-    def __init__(self, plane) -> None:
+    def __init__(self, plane, exit_seed=None) -> None:
         self._plane = plane
         self._clear()
         self.clock = Clock()
-        self._kubelet = Kubelet(plane, self.clock)
+        self._kubelet = Kubelet(plane, self.clock, exit_seed)
         self._eviction_time = None
 
     # Changes
@@ -171,6 +171,13 @@ class Cluster:
             self._patch(pod, {"spec": {"tolerations": pod["spec"]["tolerations"]}})
 
     # Reading
+
+    def pods_within_grace(self):
+        """Return the pods that have exited, although their grace period still runs."""
+        kubelet = self._kubelet
+        return list(
+            {uid(pod): pod for pod in kubelet.stopped_pods if kubelet.deadlines[uid(pod)] > self.clock.now}.values()
+        )
 
     def dump(self):
         """Return the objects as a snapshot would show them at the scenario's time."""

@@ -9,7 +9,10 @@ from tests.accuracy.untidy.states import DOOMED_NODE, STATES
 from tests.support import manifests as m
 
 OTHER_NAMESPACE = "ops"
+FIRST_TIMED_SEED = 3000
+"""From this seed on, pods may exit early, and a release may replace slow pods. Earlier seeds keep their scenarios."""
 _AGENT_CPU = 100
+_LARGE_APPS = ("api", "transcoder")
 
 
 @dataclass(frozen=True)
@@ -22,6 +25,7 @@ class Plan:
         quota_pods: How many pods the quota allows, apart from those that the dead node will hold.
         age: Seconds from the incidents to the snapshot.
         delay: Seconds from the snapshot to the release.
+        exit_seed: Decides how soon each deleted pod exits. With None, all use their whole grace period.
     """
 
     scenario: Scenario
@@ -29,6 +33,7 @@ class Plan:
     quota_pods: int
     age: int
     delay: int
+    exit_seed: str | None = None
 
     def quota(self, stuck_pods):
         """Return the quota, with room for the replacements of pods that will not terminate."""
@@ -56,7 +61,9 @@ def plan(seed) -> Plan:
     scenario = Scenario(rng.choice((500, 800, 1000)), dict.fromkeys(names, ""))
     for name in names:
         scenario.states[name] = STATES[name](rng, scenario)
-    needed_slots = _add_release(rng, scenario)
+    timing = random.Random(f"timing {seed}") if seed >= FIRST_TIMED_SEED else None
+    needed_slots = _add_slow_pods(timing, scenario) if timing else 0
+    needed_slots += _add_release(rng, scenario)
     node_slots = rng.choice((4, 5, 6))
     node_margin, quota_margin = _margins(rng, scenario, node_slots)
 
@@ -71,7 +78,7 @@ def plan(seed) -> Plan:
     agent = m.workload("DaemonSet", "agent", m.pod_spec(_AGENT_CPU), OTHER_NAMESPACE)
     filler = m.deployment("filler", filler_count, scenario.pod_spec(), namespace=OTHER_NAMESPACE)
     # Large pods need their nodes before those fill up, and Jobs that finish need a slot for a moment.
-    first = [item for item in scenario.objects if item["kind"].endswith("Job") or item["metadata"]["name"] == "api"]
+    first = [item for item in scenario.objects if item["kind"].endswith("Job") or _name(item) in _LARGE_APPS]
     stages = [[*nodes, agent, *first], [*(item for item in scenario.objects if item not in first), filler]]
     counts_finished = scenario.states.get("full-quota") == "count/pods"
     return Plan(
@@ -80,7 +87,21 @@ def plan(seed) -> Plan:
         quota_pods=limit(quota_margin) + scenario.finished_pods * counts_finished,
         age=rng.choice((10, 70, 150, 280, 400)),
         delay=rng.choice((0, 300)) if "dead-node" in names else 0,
+        exit_seed=f"exits {seed}" if timing and timing.random() < 0.7 else None,
     )
+
+
+def _add_slow_pods(rng, scenario):
+    """Let the release replace slow pods, or swap some of two sizes for a large one. Return the slots that it needs."""
+    scenario.web_grace = rng.choice((None, None, 300, 900, 3600))
+    if "dead-node" in scenario.states or rng.random() < 0.5:  # large pods might not fit when their node dies
+        return 0
+    for name, slots, grace in (("transcoder", 2, rng.choice((500, 500, 900))), ("thumbnails", 1, 120)):
+        workload = m.deployment(name, 1, scenario.pod_spec(slots, terminationGracePeriodSeconds=grace))
+        scenario.release.append(edited(scenario.add(workload), replicas=0))
+        scenario.freed_slots += slots
+    scenario.release.append(m.deployment("render", 1, scenario.pod_spec(2)))
+    return 2
 
 
 def _add_release(rng, scenario):
@@ -92,7 +113,8 @@ def _add_release(rng, scenario):
     deadline = rng.choice((600, 600, 600, 600, 120))
     replicas = growth if edit == "enlarge" else 2
     fields = {"strategy": surge_only(rng.choice((1, "50%"))), "progressDeadlineSeconds": deadline}
-    web = scenario.add(m.deployment("web", replicas, scenario.pod_spec(), **fields))
+    grace = {"terminationGracePeriodSeconds": scenario.web_grace} if scenario.web_grace else {}
+    web = scenario.add(m.deployment("web", replicas, scenario.pod_spec(**grace), **fields))
     workload, surge_slots = {
         "scale": (edited(web, replicas=replicas + growth), 0),
         "roll": (edited(web, replicas=replicas + growth, tag="2"), 1),
@@ -115,4 +137,8 @@ def _margins(rng, scenario, node_slots):
 
 
 def _by_name(items):
-    return {item["metadata"]["name"]: item for item in items}
+    return {_name(item): item for item in items}
+
+
+def _name(item):
+    return item["metadata"]["name"]

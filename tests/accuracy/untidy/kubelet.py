@@ -1,8 +1,10 @@
-"""A stand-in kubelet on the scenario's clock. Pods start at once, and use their whole grace period."""
+"""A stand-in kubelet on the scenario's clock. Pods start at once, and exit within their grace period."""
+
+import random
 
 from tests.accuracy.differential.kubelet import timestamp
 from tests.accuracy.untidy.scenario import CRASHING, FINISHING, FIRST_ONLY, UNPULLABLE
-from tests.accuracy.untidy.view import is_active, uid
+from tests.accuracy.untidy.view import is_active, name, uid
 from tests.support import node_agents
 from tests.support.node_agents import is_ready, is_terminating, pod_path
 
@@ -12,18 +14,27 @@ _FIRST_PODS_READY_SECONDS = 5 * 3600
 
 
 class Kubelet:
-    def __init__(self, plane, clock) -> None:
+    def __init__(self, plane, clock, exit_seed=None) -> None:
         self._plane = plane
         self._clock = clock
         self.deadlines = {}
         """When each terminating pod's grace period ends, by uid."""
+        self.stopped_pods = []
+        self._exit_times = {}
+        self._exits = random.Random(exit_seed) if exit_seed else None
 
     def sync(self, view) -> bool:
         """Start and stop the pods that are due, and return whether there were any."""
-        for pod in filter(is_terminating, view.pods):
-            self.deadlines.setdefault(uid(pod), self._clock.now + pod["spec"]["terminationGracePeriodSeconds"])
+        for pod in sorted(filter(is_terminating, view.pods), key=name):
+            if uid(pod) not in self.deadlines:
+                grace = pod["spec"]["terminationGracePeriodSeconds"]
+                seconds = self._exits.choice((5, grace // 4, grace // 2, grace, grace)) if self._exits else grace
+                self.deadlines[uid(pod)] = self._clock.now + grace
+                self._exit_times[uid(pod)] = self._clock.now + seconds
         due = [
-            pod for pod in self._own_pods(view) if is_terminating(pod) and self.deadlines[uid(pod)] <= self._clock.now
+            pod
+            for pod in self._own_pods(view)
+            if is_terminating(pod) and self._exit_times[uid(pod)] <= self._clock.now
         ]
         new = [pod for pod in self._own_pods(view) if is_active(pod) and "startTime" not in pod["status"]]
         for pod in due:
@@ -35,7 +46,7 @@ class Kubelet:
         return bool(due or new)
 
     def stop_times(self, view):
-        return [self.deadlines[uid(pod)] for pod in self._own_pods(view) if is_terminating(pod)]
+        return [self._exit_times[uid(pod)] for pod in self._own_pods(view) if is_terminating(pod)]
 
     def crash(self, pod):
         self._report(pod, "Running", {"waiting": {"reason": "CrashLoopBackOff"}}, restart_count=3)
@@ -60,6 +71,7 @@ class Kubelet:
         if pod["metadata"].get("finalizers"):  # the Job controller waits for a final phase
             self._patch_status(pod, {"phase": "Failed"})
         node_agents.remove_pod(self._plane, pod)
+        self.stopped_pods.append(pod)
 
     def _report(self, pod, phase, state, restart_count=0):
         since = timestamp(0 if self._clock.now else _FIRST_PODS_READY_SECONDS)

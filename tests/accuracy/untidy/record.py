@@ -3,7 +3,7 @@
 from tests.accuracy.untidy import generate
 from tests.accuracy.untidy.cluster import TOLERATION_SECONDS, Cluster, UnusableScenarioError
 from tests.accuracy.untidy.states import DOOMED_NODE
-from tests.accuracy.untidy.view import allocatable_cpu, app, is_active, name, uid
+from tests.accuracy.untidy.view import allocatable_cpu, app, is_active, name, requested_cpu, uid
 from tests.support import manifests as m
 
 _CONTROLLERS = (
@@ -39,17 +39,18 @@ def create_namespaces(plane):
 
 def record(plane, seed) -> dict:
     plan = generate.plan(seed)
-    cluster = Cluster(plane)
+    cluster = Cluster(plane, plan.exit_seed)
     _build(cluster, plan)
     for action, *arguments in plan.scenario.incidents:
         getattr(cluster, action)(*arguments)
         cluster.settle()
     _wait(cluster, plan.age)
     snapshot = {"takenAt": cluster.clock.timestamp(cluster.clock.now), "cluster": cluster.dump()}
+    seen_pods = {uid(item) for item in snapshot["cluster"] if item["kind"] == "Pod"}
     _wait(cluster, plan.delay)
     cluster.kubectl_apply(plan.scenario.release)
-    timing = {"age": plan.age, "delay": plan.delay}
-    outcome = _observe(cluster, plan.scenario)
+    timing = {"age": plan.age, "delay": plan.delay, "exits": "mixed" if plan.exit_seed else "whole"}
+    outcome = _observe(cluster, plan.scenario, seen_pods)
     return {"seed": seed, "states": plan.scenario.states, **timing, **plan.revisions(), **snapshot, "outcome": outcome}
 
 
@@ -78,8 +79,11 @@ def _wait(cluster, seconds):
         pass
 
 
-def _observe(cluster, scenario):
-    """Return the release's apps that miss their deadline, the apps that lack pods in the end, and the free nodes."""
+def _observe(cluster, scenario, seen_pods):
+    """Return the release's apps that miss their deadline, the apps that lack pods in the end, and the free nodes.
+
+    No snapshot shows which of its `seen_pods` will exit early, so capacity that only luck has freed is not spare.
+    """
     deadlines = {
         name(item): item["spec"].get("progressDeadlineSeconds", _DEFAULT_DEADLINE_SECONDS) for item in scenario.release
     }
@@ -93,8 +97,11 @@ def _observe(cluster, scenario):
         waits = {state: waits.get(state, now) for state in states}
     node_cpu = max(map(allocatable_cpu, view.live_nodes.values()))
     free_slots = sum(cpu // scenario.slot_cpu for cpu in view.free_cpu().values())
-    spare_nodes = free_slots // (node_cpu // scenario.slot_cpu)
-    return {"late": sorted(late), "short": dict(view.lacking_pods()), "spareNodes": spare_nodes}
+    lucky_cpu = sum(requested_cpu(pod["spec"]) for pod in cluster.pods_within_grace() if uid(pod) in seen_pods)
+    spare_nodes = max(free_slots - lucky_cpu // scenario.slot_cpu, 0) // (node_cpu // scenario.slot_cpu)
+    utilization = 1 - sum(view.free_cpu().values()) / (node_cpu * len(view.live_nodes))
+    outcome = {"late": sorted(late), "short": dict(view.lacking_pods()), "spareNodes": spare_nodes}
+    return outcome | {"utilization": round(utilization, 3)}
 
 
 def _scheduled_pods(view, app_name):

@@ -25,6 +25,7 @@ class Scenario:
         freed_slots: How many of those become free in time for the release.
         tempting_slots: How many of those stay in use, although a shortcut might free them.
         finished_pods: Pods that take no slot, but count for a quota on `count/pods`.
+        web_grace: The grace period of the workload that the release grows.
     """
 
     slot_cpu: int
@@ -37,6 +38,7 @@ class Scenario:
     freed_slots: int = 0
     tempting_slots: int = 0
     finished_pods: int = 0
+    web_grace: int | None = None
 
     def pod_spec(self, slots=1, tag="1", **fields):
         return m.pod_spec(slots * self.slot_cpu, image=f"{IMAGE}:{tag}", **fields)

@@ -29,7 +29,7 @@ class View:
         free = {key: allocatable_cpu(node) for key, node in self.live_nodes.items()}
         for pod in self.pods:
             if pod["spec"].get("nodeName") in free and not is_finished(pod):
-                free[pod["spec"]["nodeName"]] -= _cpu(pod["spec"])
+                free[pod["spec"]["nodeName"]] -= requested_cpu(pod["spec"])
         return free
 
     def lacking_pods(self) -> Counter:
@@ -47,7 +47,7 @@ class View:
         """Name something that the control plane has yet to do, or return an empty string."""
         most_free = max(self.free_cpu().values(), default=0)
         for pod in self._unscheduled_pods():
-            if _cpu(pod["spec"]) <= most_free or condition(pod, "PodScheduled").get("status") != "False":
+            if requested_cpu(pod["spec"]) <= most_free or condition(pod, "PodScheduled").get("status") != "False":
                 return f"scheduling {name(pod)}"
         for item in self.controllers_in_backoff():
             return f"creating a pod of {name(item)}"
@@ -172,7 +172,7 @@ def _millicores(quantity):
     return int(quantity[:-1]) if quantity.endswith("m") else int(quantity) * 1000
 
 
-def _cpu(spec):
+def requested_cpu(spec):
     return _millicores(spec["containers"][0]["resources"]["requests"]["cpu"])
 
 
@@ -181,4 +181,4 @@ def _amount(entry, quantity):
 
 
 def _charge(entry, spec):
-    return _cpu(spec) if entry == "requests.cpu" else 1
+    return requested_cpu(spec) if entry == "requests.cpu" else 1
