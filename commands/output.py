@@ -161,7 +161,7 @@ def _strict_error(caveat: Caveat, *, is_on_screen: bool) -> str:
         scope = f"the verdict is for the first replica; use gate for all (to accept: --allow-caveat {caveat.code})"
         return scope if is_on_screen else f"{caveat.reason or caveat.message}, and {scope}"
     finding = "" if is_on_screen else f": {caveat.message}"
-    return f"the answer may be wrong{finding} (to accept: --allow-caveat {caveat.code})"
+    return f"the answer may be wrong{finding} (to accept: --allow-caveat {caveat.narrower_id or caveat.code})"
 
 
 def observer_for(options: ReportOptions) -> Observer:

@@ -31,6 +31,7 @@ class LoadedCluster:
         unfinished: The workloads that are in a rollout or being scaled. Every simulation lets them go on.
         is_at_rest: Whether what was under way in the input has already finished in `objects`.
         lingering: The pods whose removal every simulation tries in the cautious way, by namespace and name.
+        timing: The `Timing`, if every simulation is a timed run.
     """
 
     def __init__(
@@ -40,17 +41,26 @@ class LoadedCluster:
         unfinished: Sequence[WorkloadKey] = (),
         is_at_rest: bool = False,
         lingering: Sequence[tuple[tuple[str, str], Any]] = (),
+        timing: Any = None,
     ) -> None:
         self.objects = objects
         self.headers = headers
         self.unfinished = unfinished
         self.is_at_rest = is_at_rest
         self.lingering = lingering
+        self.timing = timing
         self._derived_cache: dict[Hashable, Any] = {}
 
     def __reduce__(self) -> tuple[type[LoadedCluster], tuple[object, ...]]:
         """Pickle without the derived values."""
-        return LoadedCluster, (self.objects, self.headers, self.unfinished, self.is_at_rest, self.lingering)
+        return LoadedCluster, (
+            self.objects,
+            self.headers,
+            self.unfinished,
+            self.is_at_rest,
+            self.lingering,
+            self.timing,
+        )
 
     def cached(self, cache_key: Hashable, build_value: Callable[[], T]) -> T:
         """Build a value once. It may depend on `objects`, the instance types and the node groups."""

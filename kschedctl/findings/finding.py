@@ -74,6 +74,7 @@ class CheckDefinition(Struct, frozen=True):
         prominence: Where a screen shows its notes and unknowns.
         can_change: Which answer its unknowns could reverse, unless the evidence for one says otherwise.
         is_about_contents: Whether it names an object for a failure of what that deploys, and not of its own manifest.
+        narrower_id: An id that accepts this finding, but not all others with its `id`.
     """
 
     id: str
@@ -89,6 +90,12 @@ class CheckDefinition(Struct, frozen=True):
     prominence: Prominence = Prominence.NORMAL
     can_change: ChangeableAnswer = "both"
     is_about_contents: bool = False
+    narrower_id: str = ""
+
+    @property
+    def accepting_ids(self) -> set[str]:
+        """The ids with which a user accepts it."""
+        return {self.id, self.former_id, self.narrower_id} - {""}
 
     def finding(
         self,

@@ -49,6 +49,13 @@ def duration_phrase(seconds: float) -> str:
     return f"{minutes // 60} h" if minutes < 48 * 60 else f"{minutes // (24 * 60):,} d"
 
 
+def duration_rounded_up(seconds: float) -> str:
+    """Round a duration up. A grace period of six hours that began a minute ago must not read as five."""
+    unit = 3600 if seconds > 2 * 3600 else 60 if seconds > 60 else 1
+    seconds -= unit / 20 if unit == 3600 else 0  # but a few minutes more are no seventh hour
+    return duration_phrase(-(-seconds // unit) * unit)
+
+
 def format_names(names: Sequence[str], max_names: int = _MAX_NAMES) -> str:
     """Join the first `max_names` names and count the rest: `a, b and 3 more`."""
     return join_with_remainder(names[: readable_count(names, max_names)], len(names))

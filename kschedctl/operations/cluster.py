@@ -433,7 +433,9 @@ class Cluster(Struct, frozen=True, dict=True):
         loaded = current_settings.loaded
         autoscaling_settings = replace(
             current_settings,
-            loaded=LoadedCluster(loaded.objects, self.headers, loaded.unfinished, loaded.is_at_rest, loaded.lingering),
+            loaded=LoadedCluster(
+                loaded.objects, self.headers, loaded.unfinished, loaded.is_at_rest, loaded.lingering, loaded.timing
+            ),
             enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,

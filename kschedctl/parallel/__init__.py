@@ -18,6 +18,7 @@ from kschedctl.parallel.forks import forked_map, usable_cpus
 from kschedctl.parallel.job import PickledJob
 from kschedctl.parallel.job import WorkerError as WorkerError
 from kschedctl.parallel.meter import is_metered
+from kschedctl.parallel.side_results import is_collecting, received, with_side_results
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -102,7 +103,10 @@ def parallel_map(
         serial_deadline = monotonic() + _SERIAL_SECONDS_BEFORE_POOL
         while remaining_items and not (can_parallelize and monotonic() > serial_deadline):
             yield work_function(shared_input, remaining_items.pop(0))
-    if remaining_items:
+    if remaining_items and is_collecting():
+        reporting = partial(with_side_results, work_function)
+        yield from map(received, _map_in_workers(reporting, shared_input, remaining_items, workers, by_value_modules))
+    elif remaining_items:
         yield from _map_in_workers(work_function, shared_input, remaining_items, workers, by_value_modules)
 
 

@@ -15,6 +15,7 @@ from time import monotonic
 from typing import BinaryIO, Final, NoReturn, TypeVar
 
 from kschedctl.parallel.meter import is_metered
+from kschedctl.parallel.side_results import received, with_side_results
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -74,7 +75,7 @@ def _share(function: Callable[[T], R], items: Sequence[T], process_count: int) -
             results: list[R] = []
             if (pipe := pipes.get(index % process_count)) is not None:
                 with suppress(EOFError, pickle.UnpicklingError):
-                    results.append(pickle.load(pipe))
+                    results.append(received(pickle.load(pipe)))
             yield results[0] if results else function(item)
 
 
@@ -101,7 +102,7 @@ def _run_child(function: Callable[[T], R], items: Sequence[T], write_end: int) -
     try:
         with os.fdopen(write_end, "wb") as pipe:
             for item in items:
-                pipe.write(pickle.dumps(function(item), pickle.HIGHEST_PROTOCOL))
+                pipe.write(pickle.dumps(with_side_results(function, item), pickle.HIGHEST_PROTOCOL))
                 pipe.flush()
     finally:
         os._exit(0)

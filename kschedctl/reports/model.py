@@ -96,6 +96,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
         doc("The answer that an unknown could reverse. With `yes`, a no stands if a workload `lacksResources`."),
     ] = "both"
     nothing_evaluated: Annotated[bool, doc("Whether it is about manifests from which no pod was derived.")] = False
+    narrower_id: Annotated[str, doc("An id that accepts it, but not every finding with its code. May be empty.")] = ""
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.

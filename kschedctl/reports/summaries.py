@@ -82,7 +82,8 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         weight=finding.weight.value,
         can_change=finding.can_change,
         nothing_evaluated=finding.nothing_evaluated,
-        accepted=finding.check.id in allowed_caveat_ids or finding.check.former_id in allowed_caveat_ids,
+        accepted=not finding.check.accepting_ids.isdisjoint(allowed_caveat_ids),
+        narrower_id=finding.check.narrower_id,
         stage=finding.check.stage.value,
         objects=[
             NamedObject(kind=kind, namespace=namespace or None, name=name) for kind, namespace, name in finding.objects

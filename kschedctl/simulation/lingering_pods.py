@@ -25,13 +25,19 @@ class Lingering(Flag):
     RETURNS = auto()
 
 
+def stand_in_key(pod: Pod) -> tuple[str, str]:
+    """Return the namespace and name of a pod's stand-in."""
+    return pod.namespace, f"{pod.name}-ending"
+
+
 def stand_in_for(pod: Pod) -> Pod:
     """Return a pod that only holds what another does: requests, host ports, quota, PVCs, and labels that repel others.
 
-    It is a static pod that never finishes terminating, so that no controller counts it, no drain waits for it, and
-    nothing moves it. That of a pending pod only competes for a node.
+    It is a static pod that terminates, so that no controller counts it, no drain waits for it, and nothing moves it.
+    Only a timed run can end it. That of a pending pod only competes for a node.
     """
-    metadata = ObjectMeta(f"{pod.name}-ending", namespace=pod.namespace, annotations={MIRROR_ANNOTATION: _STAND_IN})
+    namespace, name = stand_in_key(pod)
+    metadata = ObjectMeta(name, namespace=namespace, annotations={MIRROR_ANNOTATION: _STAND_IN})
     spec = replace(pod.spec, volumes=(), resource_claims=())
     if not pod.spec.node_name:
         return Pod(api_version="v1", kind="Pod", metadata=metadata, spec=spec, status=PodStatus("Pending"))

@@ -516,7 +516,7 @@ class QueueAdmission:
             world.notes.append(f"{key}: Kueue admits {count} of its {workload.pod_sets[0].count} pods at a time")
             world.put(replace(job, spec=replace(job.spec, parallelism=count)))
             for pod in sorted(world.pods_of(job), key=lambda pod: pod_key(pod) in world.uncreated_pods)[count:]:
-                world.delete_pod(pod, reason=FreedBy.CHANGE)
+                world.delete_pod(pod, reason=FreedBy.DELETION)
         return bool(allowance)
 
 

@@ -44,6 +44,7 @@ class HelmRun(Struct, frozen=True, kw_only=True):
         takes_ownership: Whether it has `--take-ownership`.
         waits: Whether it has `--wait`, or a flag that implies it.
         waits_for_jobs: Whether it also has `--wait-for-jobs`.
+        wait_seconds: The value of `--timeout`.
         record: Where it stores the revision. None if that is not in the cluster.
         has_passed_dry_run: Whether its dry run has passed, which checks who owns the live objects.
         existing_hooks: The kind, namespace and name of the hooks that Helm has found in the cluster. None if it has
@@ -57,6 +58,7 @@ class HelmRun(Struct, frozen=True, kw_only=True):
     takes_ownership: bool | None = None
     waits: bool | None = None
     waits_for_jobs: bool = False
+    wait_seconds: float | None = None
     record: RevisionRecord | None = None
     has_passed_dry_run: bool = False
     existing_hooks: frozenset[tuple[str, str, str]] | None = None

@@ -336,7 +336,7 @@ def start_simulator(
         ]
         if base_session.autoscaling.enabled:
             api_state.scale_up.add_assumptions(["In a queue replay, autoscalers act only after the last arrival"])
-    elif spec.model is EffectsModel.IMMEDIATE:
+    elif spec.model is EffectsModel.IMMEDIATE and api_state.stopwatch is None:
         simulator.make_loop = SinglePassLoop if spec.single_pass else ImmediateLoop
     return simulator
 

@@ -66,6 +66,7 @@ class ManifestSet(Struct, frozen=True):
         live_resources: The custom resources in the cluster input.
         objections: The edits of custom resources that their operators refuse, or may.
         helm: How Helm applies them, if they were rendered from a chart.
+        is_baseline: Whether they only show the cluster without the change that a gate judges.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -86,6 +87,7 @@ class ManifestSet(Struct, frozen=True):
     live_resources: Sequence[SkippedObject] = ()
     objections: Sequence[EditObjection] = ()
     helm: HelmRun | None = None
+    is_baseline: bool = False
 
     @property
     def custom_resources(self) -> list[tuple[WorkloadKey, ManifestDocument]]:

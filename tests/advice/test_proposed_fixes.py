@@ -320,7 +320,6 @@ def open_doubts(report):
         "hpa-maximum-reached",
         "hpa-at-maximum",
         "replicas-may-fall",
-        "quota-backoff",
         "pod-may-return",
         "pod-os-mismatch",
     ],

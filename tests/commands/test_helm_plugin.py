@@ -21,6 +21,7 @@ from tests.support.input_files import write_files
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 CLAIM = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
 URGENT = m.priority_class("urgent", 5)
+SOAKING = m.stateful_set("db", 3, m.pod_spec(0), minReadySeconds=20)
 HOOK = annotated(job(pod=m.pod_spec(9000)), {"helm.sh/hook": "pre-upgrade"})
 
 
@@ -67,7 +68,10 @@ def test_context_of_helm_is_that_of_the_gate():
         parse("install api repo/web", HELM_KUBETOKEN="abc")
 
 
-@pytest.mark.parametrize("line", ["rollback api 1", "install repo/web", "install a ./absent", "upgrade a b/c --force"])
+@pytest.mark.parametrize(
+    "line",
+    ["rollback api 1", "install repo/web", "install a ./absent", "upgrade a b/c --force", "install a b/c --timeout x"],
+)
 def test_what_cannot_be_followed_is_refused(line):
     with pytest.raises(UsageError):
         parse(line)
@@ -79,7 +83,7 @@ def test_every_flag_of_the_installed_helm_is_known(command):
     text = subprocess.run(["helm", command, "--help"], capture_output=True, text=True, check=True).stdout
     passed_on = set()
     for flag in re.findall(r"(?m)^ +(?:-., )?(--[-a-z]+)", text.partition("\nFlags:")[2].partition("Global")[0]):
-        value = "3" if flag == "--history-max" else "true"
+        value = {"--history-max": "3", "--timeout": "1m"}.get(flag, "true")
         try:
             passed_on.update(parse(f"{command} api repo/web {flag}={value}").gate_arguments)
         except UsageError as error:
@@ -95,6 +99,8 @@ def test_every_flag_of_the_installed_helm_is_known(command):
         (CLAIM, [m.storage_class()], "", "--atomic"),
         (URGENT, [owned(URGENT, "other")], "--take-ownership", ""),
         (job(suspend=True), [], "--wait", "--wait --wait-for-jobs"),
+        (SOAKING, [], "--atomic", "--atomic --timeout 50s"),
+        (SOAKING, [], "--timeout 50s", "--wait --timeout 50s"),
     ],
 )
 def test_flag_changes_the_answer(template, objects, passing, failing):

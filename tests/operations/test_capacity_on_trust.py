@@ -12,6 +12,8 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import patched
 from tests.support.moving_clusters import (
+    HOURS,
+    IN_PLACE,
     NODES,
     OLD,
     ask,
@@ -24,18 +26,18 @@ from tests.support.moving_clusters import (
     named_by,
     pods_deleted,
     pulling,
-    revision,
     rolling,
     spec,
     stateful_set,
     tainted_node,
     web,
+    worker,
+    workers,
 )
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 WEB = deployment("web", hosts(3))
-HOURS = 6 * 3600
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
 
@@ -44,15 +46,6 @@ def deciding(report):
     """Return the verdict, or the workload or node on which an unknown depends."""
     names = named_by("under-way", report)
     return names[0].split("-")[0] if names and report["verdict"] == "unknown" else report["verdict"]
-
-
-def worker(replicas, grace=HOURS, cpu=1200, tag=1, **fields):
-    return m.deployment("worker", replicas, spec(cpu, tag, terminationGracePeriodSeconds=grace), **fields)
-
-
-def workers(count, grace=HOURS, replicas=None):
-    live = s.observed(worker(count if replicas is None else replicas, grace), OLD, replicas=count)
-    return [live, *revision(live, "old", live["spec"]["template"]["spec"], hosts(count))]
 
 
 def with_deadline(manifest, seconds):
@@ -65,7 +58,6 @@ def store(cpu=1200, tag=1):
 
 LIVE_STORE = s.observed(store(), OLD, replicas=6)
 STORE = [LIVE_STORE, *(s.pod(f"store-{i}", LIVE_STORE, node, OLD) for i, node in enumerate(hosts(6)))]
-IN_PLACE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
 
 
 def scaled_down(minutes_left):
@@ -83,9 +75,9 @@ SLOW_PODS = {
     "it scales down quick pods": (workers(6, 30), [worker(4, 30), web(5)], "yes"),
     "it scales them down beside free capacity": (workers(4), [worker(2), web(5)], "yes"),
     "it scales up beside its own old pods": (scaled_down(360), [worker(2)], "worker"),
-    "a rollout waits for its own pods": (workers(6), [worker(6, tag=2, strategy=IN_PLACE)], "yes"),
-    "so does a Recreate": (workers(6), [worker(6, tag=2, strategy={"type": "Recreate"})], "yes"),
-    "and one that surges": (workers(5), [worker(5, tag=2)], "yes"),
+    "a rollout waits for its own pods": (workers(6), [worker(6, tag=2, strategy=IN_PLACE)], "worker"),
+    "a Recreate cannot create them before": (workers(6), [worker(6, tag=2, strategy={"type": "Recreate"})], "yes"),
+    "a surge runs out of capacity": (workers(5), [worker(5, tag=2)], "worker"),
     "old pods take the capacity for another's surge": (workers(4), [worker(4, tag=2), web(3, 2)], "worker"),
     "there is capacity for both": (workers(2), [worker(2, tag=2), web(3, 2)], "yes"),
     "a StatefulSet waits for its own pods": (STORE, [store(tag=2)], "yes"),
@@ -155,21 +147,28 @@ def six_replicas(grace, *, is_shrinking=False, **fields):
 
 
 PARALLEL = {"podManagementPolicy": "Parallel"}
+
+
+def cache(replicas):
+    return m.stateful_set("cache", replicas, spec(), **PARALLEL)
+
+
 PACED_PODS = {
     "new pods must be ready for an hour": (soaking_rollout(3600), [web(7)], "search"),
     "or for seconds": (soaking_rollout(10), [web(7)], "yes"),
     "their surge is not needed": (soaking_rollout(3600), [web(5)], "yes"),
     "the release's own rollout soaks": (workers(4, 30), [soaking(worker(4, 30, tag=2), 3600), web(5)], "worker"),
     "it soaks alone": (workers(5, 30), [soaking(worker(5, 30, tag=2), 3600)], "yes"),
-    "four rounds add up": (workers(5, 30), [soaking(worker(5, 30, 10, strategy=IN_PLACE), 200), web(8)], "worker"),
-    "they are over in time": (workers(5, 30), [soaking(worker(5, 30, 10, strategy=IN_PLACE), 100), web(8)], "yes"),
+    "one round is too long": (workers(5, 30), [soaking(worker(5, 30, 10, strategy=IN_PLACE), 700), web(8)], "worker"),
+    "each round is progress": (workers(5, 30), [soaking(worker(5, 30, 10, strategy=IN_PLACE), 200), web(8)], "yes"),
     "a scale-down does not soak": (workers(6, 30), [soaking(worker(1, 30), 3600), web(8)], "yes"),
-    "replicas go one after another": (six_replicas(280, is_shrinking=True), [web(8)], "db"),
-    "the first two are enough": (six_replicas(280, is_shrinking=True), [web(5)], "yes"),
-    "each of them is quick": (six_replicas(30, is_shrinking=True), [web(8)], "yes"),
-    "the release removes them": (six_replicas(280), [database(1, 280), web(8)], "db"),
-    "it removes them in parallel": (six_replicas(280, **PARALLEL), [database(1, 280, **PARALLEL), web(8)], "yes"),
-    "it shrinks them in turn": (six_replicas(280, **PARALLEL), [database(6, 280, 10, **PARALLEL), web(8)], "db"),
+    "replicas go one after another": (six_replicas(280, is_shrinking=True), [cache(5)], "db"),
+    "each of them is a Deployment's progress": (six_replicas(280, is_shrinking=True), [web(8)], "yes"),
+    "the first two are enough": (six_replicas(280, is_shrinking=True), [cache(2)], "yes"),
+    "each of them is quick": (six_replicas(30, is_shrinking=True), [cache(5)], "yes"),
+    "the release removes them": (six_replicas(280), [database(1, 280), cache(5)], "db"),
+    "it removes them in parallel": (six_replicas(280, **PARALLEL), [database(1, 280, **PARALLEL), cache(5)], "yes"),
+    "it shrinks them in turn": (six_replicas(280, **PARALLEL), [database(6, 280, 10, **PARALLEL), cache(5)], "db"),
 }
 
 
@@ -383,32 +382,6 @@ def test_successor_inherits_no_quota_from_a_stranded_pod(entry, deadline, hard, 
     cluster = [down(NOT_READY), *leaving(deployment("web", [*hosts(3), "d1"], replicas=3)), full_quota(entry, hard)]
 
     assert deciding(ask("gate", cluster, [with_deadline(web(3, 2), deadline)])) == expected
-
-
-def slow_pair(other_grace):
-    """Return two Deployments that fill the cluster beside web."""
-    manifests = worker(3), crawler(3, other_grace)
-    live = [s.observed(manifest, OLD, replicas=3) for manifest in manifests]
-    return [obj for each in live for obj in (each, *revision(each, "old", each["spec"]["template"]["spec"], hosts(3)))]
-
-
-def crawler(replicas, grace, tag=1, **fields):
-    return m.deployment("crawler", replicas, spec(tag=tag, terminationGracePeriodSeconds=grace), **fields)
-
-
-@pytest.mark.parametrize(
-    ("grace", "replicas", "expected"),
-    [
-        pytest.param(HOURS, (3, 3), {"yes"}, id="each waits as long for its own pods"),
-        pytest.param(30, (3, 3), {"worker"}, id="one is quick"),
-        pytest.param(1800, (3, 3), {"worker", "crawler"}, id="one is less slow"),
-        pytest.param(HOURS, (2, 4), {"worker", "crawler"}, id="one takes a replica of the other"),
-    ],
-)
-def test_slow_rollouts_may_swap_nodes(grace, replicas, expected):
-    release = [worker(replicas[0], tag=2, strategy=IN_PLACE), crawler(replicas[1], grace, 2, strategy=IN_PLACE)]
-
-    assert deciding(ask("gate", [*WEB, *slow_pair(grace)], release)) in expected
 
 
 class Forgetful(Controller):

@@ -96,11 +96,14 @@ def test_successor_may_wait_for_the_volume(mode):
     assert deciding(ask("gate", [*storage, *workers(["a1"], ending_in(HOURS, 100, **fields))], [new, TINY])) == "yes"
 
 
-def test_successor_may_wait_for_the_node_of_its_predecessor():
+@pytest.mark.parametrize(("deadline", "expected"), [(600, "worker"), (2 * HOURS, "yes")])
+def test_successor_may_wait_for_the_node_of_its_predecessor_until_the_deadline(deadline, expected):
     apart = m.one_per_node("worker")
-    new = m.deployment("worker", 3, ending_in(HOURS, tag=2, **apart), strategy=IN_PLACE)
+    new = m.deployment(
+        "worker", 3, ending_in(HOURS, tag=2, **apart), strategy=IN_PLACE, progressDeadlineSeconds=deadline
+    )
 
-    assert deciding(ask("gate", workers(hosts(3), ending_in(HOURS, **apart)), [new, TINY])) == "yes"
+    assert deciding(ask("gate", workers(hosts(3), ending_in(HOURS, **apart)), [new, TINY])) == expected
 
 
 def in_wave(number, manifest):
@@ -109,7 +112,8 @@ def in_wave(number, manifest):
 
 @pytest.mark.parametrize(("later", "expected"), [(TINY, "yes"), (web(4), "worker")])
 def test_later_wave_is_no_rival_of_a_slow_rollout(later, expected):
-    release = [in_wave(0, m.deployment("worker", 5, ending_in(HOURS, tag=2))), in_wave(1, later)]
+    slow = m.deployment("worker", 5, ending_in(HOURS, tag=2), progressDeadlineSeconds=2 * HOURS)
+    release = [in_wave(0, slow), in_wave(1, later)]
 
     assert deciding(ask("gate", [*WEB, *workers(hosts(5), ending_in(HOURS))], release)) == expected
 

@@ -124,16 +124,17 @@ def test_quota_that_rejects_pods_for_whole_steps_is_an_unknown(ask, max_pods, ex
 
 @pytest.mark.parametrize(
     ("max_pods", "grace", "expected"),
-    [(3, 120, True), (2, 120, True), (4, 120, False), (3, 30, False)],
+    [(3, 400, True), (2, 400, True), (4, 400, False), (3, 300, False), (3, 30, False)],
 )
 def test_terminating_pods_that_fill_a_quota_for_minutes_are_an_unknown(ask, max_pods, grace, expected):
+    """A controller retries after 328 s, and then only after 655 s."""
     strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
     old, new = (web(2, tag=tag, strategy=strategy) for tag in (1, 2))
     for deployment in (old, new):
         deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = grace
     cluster = [*nodes(a1=9000), m.quota({"pods": str(max_pods)}), old, *revision(old, 1, ["a1"] * 2)]
     code, report = ask(SIMULATE, c=cluster, r=[new])
-    assert (code, caveats(report)) == (0, {"quota-backoff"} if expected else set())
+    assert (code, caveats(report)) == (0, {"under-way"} if expected else set())
 
 
 @pytest.mark.parametrize(("cpu", "exit_code"), [(2000, 1), (4000, 0)])

@@ -12,6 +12,8 @@ SLOT = 1200
 NODES = [s.node(name) for name in ("a1", "b1", "c1")]
 OLD = 600
 SURGE = {"rollingUpdate": {"maxSurge": 2, "maxUnavailable": 0}}
+HOURS = 6 * 3600
+IN_PLACE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
 
 
 def spec(cpu=SLOT, tag=1, **fields):
@@ -112,6 +114,15 @@ def tainted_node(name, key, age=OLD, **taint):
 def web(replicas, tag=1, **pod_fields):
     """Return the manifest of a release."""
     return m.deployment("web", replicas, spec(tag=tag, **pod_fields))
+
+
+def worker(replicas, grace=HOURS, cpu=1200, tag=1, **fields):
+    return m.deployment("worker", replicas, spec(cpu, tag, terminationGracePeriodSeconds=grace), **fields)
+
+
+def workers(count, grace=HOURS, replicas=None):
+    live = s.observed(worker(count if replicas is None else replicas, grace), OLD, replicas=count)
+    return [live, *revision(live, "old", live["spec"]["template"]["spec"], hosts(count))]
 
 
 def ask(command, cluster, release=(), **files):

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import ceil
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,23 +13,18 @@ from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, Set
 from kschedctl.findings.wording import title_of, titles_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
-from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import as_sentence, plural
-from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.template_digest import RESTARTED, ROLLOUT_KINDS, UNKNOWN_DIGEST
 from kschedctl.objects.wording import Wording
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.simulation.controllers.stateful_set import unblocked_stateful_sets
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.quota import stops_slowly
 from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import Stage
-from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.sources.embedded_template import running_pods
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
 from kschedctl.workloads.replica_sets import with_changed_template
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.stateful_set import replicas_among
@@ -76,8 +69,6 @@ QUOTA_BACKOFF = register(
     "Raise the ResourceQuota to cover the old and new pods together",
     can_change="yes",
 )
-_START_SECONDS: Final = 10
-"""The assumed time until a new pod is ready."""
 
 
 @runs_on(SettledCluster)
@@ -92,54 +83,6 @@ def quota_backoffs(settled_cluster: SettledCluster) -> Iterator[Finding]:
                 "Its controller does not watch quotas, and doubles its wait after each failure, up to 1000 seconds.",
             ],
         )
-
-
-@runs_on(SettledCluster)
-def quota_held_by_old_pods(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Name the rolling updates whose terminating pods pile up. They count against a quota, but not against maxSurge.
-
-    The simulation lets old pods terminate between steps, so it does not reach this peak.
-    """
-    result = settled_cluster.result
-    api_state = result.api_state
-    session = result.session
-    for rollout in result.rollouts:
-        key = rollout.workload
-        if rollout.stuck or not session.quotas.quotas_in(key.namespace):
-            continue
-        deployment = api_state.ownership.workload(key)
-        if not (isinstance(deployment, Deployment) and is_rolling_update(deployment)):
-            continue
-        old_pods = [
-            pod
-            for pod in api_state.loaded.pods_of(deployment)
-            if pod.spec.node_name and stops_slowly(pod) and not (pod.is_terminal or pod.is_terminating)
-            if api_state.pod(pod_key(pod)) is None
-        ]
-        if not (old_pods and rollout.updated) or key in result.simulator.informer.pod_creation.quota_backoffs:
-            continue
-        grace_seconds = max(pod.spec.termination_grace_period_seconds or 0 for pod in old_pods)
-        max_surge, max_unavailable = resolve_fenceposts(deployment, replica_count(deployment) or 0)
-        overlapping_steps = ceil(grace_seconds / _START_SECONDS)
-        old_pods = old_pods[: max_surge + overlapping_steps * (max_surge + max_unavailable)]
-        extra_pods = [(session.admission.admit_existing(pod), 1) for pod in old_pods]
-        for quota, shortage in session.quotas.exceeded_limits(extra_pods, counts_objects=False)[:1]:
-            peak = f"{shortage.name}: {shortage.used + shortage.requested}"
-            advice = f"Raise ResourceQuota {quota.full_name} to cover the old and new pods together ({peak})"
-            operation = add_op(str(shortage.used + shortage.requested), "spec", "hard", shortage.name)
-            patch = ProposedPatch.of(workload_key(quota), operation)
-            yield QUOTA_BACKOFF.finding(
-                f"the rollout of {key.full_name} may pause, because terminating pods count against ResourceQuota "
-                f"{quota.full_name}",
-                [key],
-                evidence=[
-                    f"They take up to {grace_seconds} s to stop.",
-                    f"If new pods start in {_START_SECONDS} s, the peak with {plural(len(old_pods), 'old pod')} "
-                    f"is {peak} (limit {shortage.hard}).",
-                ],
-                next_step=advice,
-                proposals=[Proposal(advice, "Ask the quota's owner first.", [patch], names_object=True)],
-            )
 
 
 @runs_on(SettledCluster)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace as with_fields
 from functools import cache, cached_property
 from typing import Final, TypeAlias
 
@@ -19,7 +20,8 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.control_plane import is_untried
 from kschedctl.simulation.lingering_pods import Lingering
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import Key
+from kschedctl.simulation.store import Key, pod_key
+from kschedctl.simulation.timing import Timing
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.motion.finish import Finish, FinishedCluster, finished_cluster
 from kschedctl.whatif.motion.first_attempts import BindFirst, FirstAttempts, untried_pods
@@ -51,10 +53,10 @@ def motions_in(cluster: Cluster) -> list[Motion]:
     return loaded.cached(find_motions, find) if loaded.objects is cluster.objects else find()
 
 
-def at_rest_with_finding(cluster: Cluster, finding: Finding) -> Cluster:
+def at_rest_with_finding(cluster: Cluster, *findings: Finding) -> Cluster:
     """Return a copy that counts as at rest, and whose reports say what became of the operations under way."""
-    caveat = caveat_of(finding, cluster.allowed_caveats)
-    copy = replace(cluster, change_caveats=(*cluster.change_caveats, caveat), is_at_rest=True)
+    caveats = (caveat_of(finding, cluster.allowed_caveats) for finding in findings)
+    copy = replace(cluster, change_caveats=(*cluster.change_caveats, *caveats), is_at_rest=True)
     # The objects are the same, so the copy takes over the cached properties that are expensive to compute.
     for cached_property_name in vars(cluster).keys() & {"session", "records"}:
         vars(copy)[cached_property_name] = vars(cluster)[cached_property_name]
@@ -112,14 +114,22 @@ class Futures:
         """The guesses to try first."""
         return frozenset(motion for motion in self.uncertain if motion.is_expected)
 
-    def cluster(self, guesses: Guesses) -> Cluster:
-        """Return a state, with the note on what it assumes."""
-        finish = self._finish(guesses)
+    def cluster(self, guesses: Guesses, kept_pods: Iterable[Key] = ()) -> Cluster:
+        """Return a state, with the note on what it assumes. The `kept_pods` keep their capacity for good."""
+        finish = _keeping(self._finish(guesses), kept_pods)
         if not (finish.motions or finish.stalled):
             return self._with_objects(self._cluster.objects, finish.lingering) if finish.lingering else self.present
-        cluster = self._with_objects(self._finished_with(guesses).objects, finish.lingering)
+        cluster = self._with_objects(self._result_of(finish).objects, finish.lingering)
         note = assumed_finished(finish.operations, finish.first_attempts.victims) if finish.motions else None
         return at_rest_with_finding(cluster, note) if note else cluster
+
+    def timed_cluster(self, guesses: Guesses, timing: Timing) -> Cluster:
+        """Return a state for a timed run. Stand-ins keep the capacity of its `ending_pods` until their time."""
+        finish = self._finish(guesses)
+        if not (finish.motions or finish.stalled):
+            return self._with_objects(self._cluster.objects, finish.lingering, timing)
+        finished = self._result_of(_keeping(finish, (pod_key(ending.pod) for ending in timing.ending_pods.values())))
+        return self._with_objects(finished.objects, finish.lingering, timing)
 
     def race_with(self, run_change: RunChange) -> Finding | None:
         """Return what goes wrong with a change only if it does not wait, or if other pods get other nodes first."""
@@ -177,7 +187,10 @@ class Futures:
         return tuple(ways.items())
 
     def _finished_with(self, guesses: Guesses) -> FinishedCluster:
-        if (finish := self._finish(guesses)) not in self._finished:
+        return self._result_of(self._finish(guesses))
+
+    def _result_of(self, finish: Finish) -> FinishedCluster:
+        if finish not in self._finished:
             self._finished[finish] = finished_cluster(self._cluster.session, self._options, finish)
         return self._finished[finish]
 
@@ -190,15 +203,29 @@ class Futures:
         """The input, in which the controllers of the question's own workloads go on."""
         return self._with_objects(self._cluster.objects) if self._continued else self._cluster
 
-    def _with_objects(self, objects: Sequence[TopLevel], lingering: Sequence[tuple[Key, Lingering]] = ()) -> Cluster:
+    def _with_objects(
+        self,
+        objects: Sequence[TopLevel],
+        lingering: Sequence[tuple[Key, Lingering]] = (),
+        timing: Timing | None = None,
+    ) -> Cluster:
         """Return the cluster as if it had been read later. If it was changed after loading, that history stays."""
         cluster = self._cluster
         settings = cluster.session.autoscaling
         loaded_objects = objects if settings.loaded.objects is cluster.objects else settings.loaded.objects
-        loaded = LoadedCluster(loaded_objects, cluster.headers, self._continued, is_at_rest=True, lingering=lingering)
+        loaded = LoadedCluster(
+            loaded_objects, cluster.headers, self._continued, is_at_rest=True, lingering=lingering, timing=timing
+        )
         changed = replace(cluster, objects=objects, autoscaling=replace(settings, loaded=loaded), is_at_rest=True)
         vars(changed)["_similar_session"] = cluster.session
         return changed
+
+
+def _keeping(finish: Finish, pods: Iterable[Key]) -> Finish:
+    ways = dict(finish.lingering)
+    for key in pods:
+        ways[key] = ways.get(key, Lingering.KEEPS_CAPACITY) | Lingering.KEEPS_CAPACITY
+    return with_fields(finish, lingering=tuple(ways.items()))
 
 
 def _rivals(motions: Sequence[Motion]) -> list[Motion]:

@@ -108,7 +108,9 @@ def simulate(
     def ask(at_rest: PreparedSimulation, progress: Observer) -> Simulation:
         return _simulate(at_rest, progress, question.with_changes_of(at_rest), stdin)
 
-    return answer_at_rest(prepared, ask, observer, change_of=running_plan, shows_workloads=not has_change)
+    return answer_at_rest(
+        prepared, ask, observer, change_of=running_plan, shows_workloads=not has_change, starts_at_once=True
+    )
 
 
 def _simulate(

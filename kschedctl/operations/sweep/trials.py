@@ -104,6 +104,7 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
             _outcome_of,
             change_of=running_plan,
             verify_fixes=None,
+            starts_at_once=True,
         )
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)

@@ -60,7 +60,8 @@ def is_background(note: Caveat) -> bool:
 
 def allow_flags(caveats: Iterable[Caveat]) -> str:
     """Return the options that accept these caveats."""
-    return " ".join(f"--allow-caveat {code}" for code in dict.fromkeys(caveat.code for caveat in caveats))
+    codes = dict.fromkeys(caveat.narrower_id or caveat.code for caveat in caveats)
+    return " ".join(f"--allow-caveat {code}" for code in codes)
 
 
 def is_mistake(caveat: Caveat) -> bool:

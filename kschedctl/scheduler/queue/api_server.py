@@ -234,11 +234,13 @@ class ApiServer:
         if is_first_delete:
             self._create_replacements(pod, is_removed=False)
 
-    def schedule_termination(self, pod_key: str) -> None:
-        """Remove a terminating pod after its grace period, unless it already has an end time."""
+    def schedule_termination(self, pod_key: str, seconds: float | None = None) -> None:
+        """Remove a terminating pod after some seconds or its grace period, unless it already has an end time."""
         pod = self.pods[pod_key]
         if all(termination.key != pod_key for termination in self.terminations):
-            termination_seconds = max(_grace_period(pod), self._min_termination_seconds)
+            termination_seconds = max(
+                _grace_period(pod) if seconds is None else seconds, self._min_termination_seconds
+            )
             heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid))
 
     def cancel_terminations(self, pod_keys: Container[str]) -> None:

@@ -244,7 +244,7 @@ class SchedulerRun:
         self._deliver_until_quiet()
         if not self._timed_changes or self._timed_changes[0][0] > self.clock.seconds:
             self._schedule_until_idle()
-        while (event_time := self._next_event_time(until)) is not None:
+        while (event_time := self.next_event_time(until)) is not None:
             self.clock.advance_to(event_time)
             self._flush_queues(event_time)
             while self.api.terminations and self.api.terminations[0].end_time <= event_time:
@@ -264,6 +264,10 @@ class SchedulerRun:
         self._timed_change_count += 1
         heappush(self._timed_changes, (change.at, self._timed_change_count, change))
 
+    def drop_timed_changes(self) -> None:
+        """Forget the external changes that are not due yet."""
+        self._timed_changes.clear()
+
     @property
     def outstanding_change_count(self) -> int:
         """The number of outstanding external changes and pod terminations."""
@@ -274,7 +278,7 @@ class SchedulerRun:
         """The number of gated pods."""
         return len(self._gating_plugin_by_pod)
 
-    def _next_event_time(self, until: float | None) -> float | None:
+    def next_event_time(self, until: float | None) -> float | None:
         """Return the time of the next event, or None if there is none up to `until`."""
         now = self.clock.seconds
         upcoming_times = [at for at, _, _ in self._timed_changes[:1]]

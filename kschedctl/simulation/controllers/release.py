@@ -227,6 +227,8 @@ class ReleaseController(Controller):
         stalls = {} if finished_pods else dict(self._idle_workloads(api_state, step))
         if finished_pods or not (api_state.release_steps or stalls):
             return bool(finished_pods)
+        if api_state.stopwatch is not None and not api_state.stopwatch.unfinished.isdisjoint(self._awaited):
+            return False
         # As with `helm --wait`, continue only after a whole round in which no rollout advanced.
         progress = (
             len(api_state.tracked_pods),

@@ -47,12 +47,20 @@ class WorkloadController(Controller):
         self._ended_rollouts: list[RolloutResult] = []
         self._scale_downs: dict[WorkloadKey, StatefulSetScaleDown] = {}
         self._outdated_instances: list[Workload] = []
+        self._held_back: dict[WorkloadKey, AppliedWorkload] = {}
         self._round = 0
+
+    @property
+    def awaiting_old_pods(self) -> set[WorkloadKey]:
+        """The workloads that create their new pods once the old ones have terminated, in a timed run."""
+        rollouts = (rollout for rollout in self.rollouts if isinstance(rollout, RecreateRollout))
+        return {*self._held_back, *(rollout.key for rollout in rollouts if rollout.awaits_old_pods)}
 
     def reconcile(self, api_state: ApiState) -> None:
         """Create missing pods, and take the first step of each new rollout."""
         scaled_workloads = api_state.scaled_workloads
-        applied_workloads = api_state.deployed
+        applied_workloads = self._held_back | api_state.deployed
+        self._held_back = {}
         api_state.scaled_workloads = {}
         api_state.deployed = {}
         earlier_rollout_count = len(self.rollouts)
@@ -86,7 +94,7 @@ class WorkloadController(Controller):
 
     def _restart_next_instance(self, api_state: ApiState) -> bool:
         """Replace one pod of an operator that restarts them in turn, and that waits while a peer has no node."""
-        if not self._outdated_instances:
+        if not self._outdated_instances or self._held_back:
             return False
         waiting = {pod.workload for pod in api_state.tracked_by_key.values() if not (pod.placed or pod.was_pending)}
         for index, instance in enumerate(self._outdated_instances):
@@ -127,6 +135,9 @@ class WorkloadController(Controller):
     def _sync_applied_workload(
         self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
     ) -> None:
+        if _awaits_old_pods(api_state, workload, applied_workload):
+            self._held_back[workload_key(workload)] = applied_workload
+            return
         strategy = staged_strategy(workload) if applied_workload.rollout is RolloutMode.ROLLING else None
         running = running_pods(workload)
         if running is not None and running.is_instance and applied_workload.rolls:
@@ -170,6 +181,14 @@ class WorkloadController(Controller):
             self._scale_downs.pop(workload_key(workload), None)  # the rollout takes it over
             new_pods, updated_pods = remaining_rollout(workload, api_state.pods_of(workload), old_pods, expansion.pods)
             self.rollouts.append(_new_rollout(api_state, workload, new_pods, updated_pods, applied_workload.before))
+
+
+def _awaits_old_pods(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> bool:
+    """Return whether the pods that a workload replaces all at once still terminate. A new Job does not wait."""
+    if api_state.stopwatch is None or applied_workload.rollout is not RolloutMode.RECREATE:
+        return False
+    old_pods = () if isinstance(workload, Job) else api_state.descendant_pods(user_facing_key(workload))
+    return any(api_state.is_being_deleted(pod) and pod_key(pod) in api_state.timed_pods for pod in old_pods)
 
 
 def _new_rollout(

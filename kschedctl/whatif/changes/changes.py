@@ -363,7 +363,7 @@ class Delete(Change):
                     f"static pod {target_object.full_name} keeps running; only its kubelet can remove it"
                 )
             case Pod():
-                world.evict_pod(target_object)
+                world.evict_pod(target_object, ShutdownMode.PROMPT)
             case _ if isinstance(target_object, WORKLOAD_TYPES):
                 delete_workload(world, target_object)
                 if owner := _owning_deployment(world, target_object):
@@ -390,7 +390,7 @@ class TaintNodes(Change):
         for node in nodes:
             self._update(world, node, without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
         if self.taint.effect == "NoExecute" and not self.remove:
-            evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.IMMEDIATE)
+            evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.PROMPT)
 
     def waits_for(self, transition: Transition, world: Store) -> bool:
         """See `Change.waits_for`."""

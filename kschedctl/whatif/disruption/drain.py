@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
@@ -53,6 +54,23 @@ class BlockingPdb(Struct, frozen=True):
     status_text: str
     pending_pods: tuple[str, ...]
     waits_forever: bool = True
+
+
+class DrainTrial(Struct, frozen=True):
+    """A drain as the `Trial` of a timed run."""
+
+    nodes: tuple[str, ...]
+    options: DrainOptions
+
+    @property
+    def title(self) -> str:
+        """See `Trial.title`."""
+        return f"the drain of {'nodes' if self.nodes[1:] else 'node'} {format_names(self.nodes)}"
+
+    def simulate(self, simulator: Simulator) -> DrainSimulation:
+        """See `Trial.simulate`."""
+        nodes = [name for name in self.nodes if simulator.api_state.find(Node, name)]
+        return DrainSimulation(simulator, SimulationSpec(ignore_pending=True), simulator.session, nodes, self.options)
 
 
 class DrainSimulation(SimulationResult):
@@ -136,6 +154,7 @@ class DrainSimulation(SimulationResult):
             self.refusals += requests.cordon(node_name)
 
     def _evict(self, nodes: Sequence[str]) -> list[PodOnDrainedNode]:
+        self.api_state.begin_trial(DrainTrial(tuple(nodes), self.drain_options))
         drainer = NodeDrainer(self.api_state, nodes, self.drain_options, self.waves)
         self.simulator.settle(drainer)
         self.pods += drainer.pods

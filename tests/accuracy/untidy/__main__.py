@@ -34,9 +34,10 @@ def _record(options):
 
 def _compare(options):
     comparisons = []
+    gate_options = compare.CI_OPTIONS if options.ci else ()
     for record in read_records(options.records, options.seeds):
         with tempfile.TemporaryDirectory() as directory:
-            comparisons.append(comparison := compare.compare(record, Path(directory)))
+            comparisons.append(comparison := compare.compare(record, Path(directory), gate_options))
         if comparison.disagreement:
             states = ", ".join(f"{state} ({variant})" for state, variant in record["states"].items())
             verdict = " ".join([comparison.verdict, *sorted(comparison.codes)])
@@ -77,6 +78,8 @@ def main():
             command.add_argument("--count", type=int, required=True, help="how many scenarios")
         else:
             command.add_argument("--seeds", type=int, nargs="+", help="default: all")
+        if run is _compare:
+            command.add_argument("--ci", action="store_true", help="add the CI guide's options for spare capacity")
         if run in (_extract, _pack):
             command.add_argument("--output", type=Path, required=True)
     options = parser.parse_args()

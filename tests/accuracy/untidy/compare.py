@@ -12,6 +12,8 @@ from tests.support import manifests as m
 FAILS, FITS, SPARE = "fails", "fits barely", "fits with a node to spare"
 _VERDICTS = ("yes", "no", "unknown")
 _MIN_SPARE_PASSES = 0.9
+CI_OPTIONS = ("--survive", "nodes=1", "--max-utilization", "cpu=80%", "--fail-mode", "gone")
+_MAX_CI_UTILIZATION = 0.8
 
 
 @dataclass(frozen=True)
@@ -20,19 +22,23 @@ class Comparison:
     verdict: str
     codes: frozenset[str]
     """The ids of the findings that are more than a note."""
+    is_warned: bool = False
+    """Whether it passes with the warning about a wait that is not new."""
 
     @property
     def disagreement(self) -> str:
         if self.real == FAILS and self.verdict == "yes":
-            return "false pass"
+            return "warned failure" if self.is_warned else "false pass"
         return "false alarm" if self.real == SPARE and self.verdict != "yes" else ""
 
 
-def real_outcome(record) -> str:
+def real_outcome(record, options=()) -> str:
+    """With the CI guide's options, a cluster that ends up above their utilization has nothing to spare."""
     outcome = record["outcome"]
     if outcome["late"] or outcome["short"]:
         return FAILS
-    return SPARE if outcome["spareNodes"] else FITS
+    is_too_full = bool(options) and outcome.get("utilization", 0) > _MAX_CI_UTILIZATION
+    return SPARE if outcome["spareNodes"] and not is_too_full else FITS
 
 
 def write_inputs(record, directory: Path) -> list[str]:
@@ -47,17 +53,22 @@ def write_inputs(record, directory: Path) -> list[str]:
     return ["gate", "-f", write("head"), *comparison, "-c", str(write_snapshot(record, directory)), "--strict-caveats"]
 
 
-def compare(record, directory: Path) -> Comparison:
-    result = cli.run(*write_inputs(record, directory), "--no-fixes", "-o", "json", exit_codes=cli.ANY_VERDICT)
-    codes = frozenset(finding["code"] for finding in result.report["findings"] if finding["weight"] != "note")
-    return Comparison(real_outcome(record), _VERDICTS[result.exit_code], codes)
+def compare(record, directory: Path, options=()) -> Comparison:
+    arguments = [*write_inputs(record, directory), *options, "--no-fixes", "--jobs", "1", "-o", "json"]
+    result = cli.run(*arguments, exit_codes=cli.ANY_VERDICT)
+    findings = result.report["findings"]
+    codes = frozenset(finding["code"] for finding in findings if finding["weight"] != "note")
+    is_warned = result.exit_code == 0 and any(finding["code"] == "long-wait" for finding in findings)
+    return Comparison(real_outcome(record, options), _VERDICTS[result.exit_code], codes, is_warned)
 
 
 def summary(comparisons) -> str:
     counts = Counter((comparison.real, comparison.verdict) for comparison in comparisons)
     rows = [("REAL OUTCOME", *map(str.upper, _VERDICTS))]
     rows += [(real, *(counts[real, verdict] for verdict in _VERDICTS)) for real in (FAILS, FITS, SPARE)]
-    return "\n".join("{:26}{:>5}{:>5}{:>9}".format(*row) for row in rows)
+    warned = Counter(comparison.real for comparison in comparisons if comparison.is_warned)
+    warnings = (f"{count} of the passes in {real!r} warn of a wait that is not new" for real, count in warned.items())
+    return "\n".join([*("{:26}{:>5}{:>5}{:>9}".format(*row) for row in rows), *warnings])
 
 
 def meets_targets(comparisons) -> bool:

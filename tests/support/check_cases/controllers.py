@@ -173,17 +173,16 @@ CASES["queue-waiting"] = {
 }
 
 
-def slow_rollout(quota_pods, **spec):
-    fields = {"terminationGracePeriodSeconds": 300}
-    cluster = [*app("web", "a1", "a1", "b1", cpu=100, pod=fields), m.quota({"cpu": f"{100 * quota_pods}m"})]
-    return simulate([patched(web(3, 100, image="example.com/app:2", **fields), spec=spec)], cluster)
+def rollout_in_quota(quota_pods, **spec):
+    cluster = [*app("web", "a1", "a1", "b1", "b1", cpu=100), m.quota({"cpu": f"{100 * quota_pods}m"})]
+    return simulate([patched(web(4, 100, image="example.com/app:2"), spec=spec)], cluster)
 
 
 CASES["quota-backoff"] = {
-    "old pods fill the quota": (UNKNOWN, slow_rollout(5)),
-    "quota covers both revisions": (NOTHING, slow_rollout(6)),
-    "rollout is stuck anyway": (NOTHING, slow_rollout(3)),
-    "Recreate": (NOTHING, slow_rollout(5, strategy={"type": "Recreate"})),
+    "each step is refused": (UNKNOWN, rollout_in_quota(4)),
+    "quota covers the surge": (NOTHING, rollout_in_quota(5)),
+    "rollout is stuck anyway": (NOTHING, rollout_in_quota(3)),
+    "Recreate": (NOTHING, rollout_in_quota(4, strategy={"type": "Recreate"})),
 }
 
 

@@ -3,6 +3,7 @@
 from tests.support import manifests as m
 from tests.support import moving_clusters as moving
 from tests.support import recorded_states as s
+from tests.support.cases import Case
 from tests.support.check_cases.common import NOTE, NOTHING, UNKNOWN, explain, simulate
 
 WEB = moving.deployment("web", moving.hosts(3))
@@ -25,7 +26,17 @@ def untried(priority):
     return s.pod("urgent", on="", age=0, spec=moving.spec(priority=priority))
 
 
+def slow_restart(grace):
+    """Return a gate for a new image of workers that fill the cluster."""
+    release = [moving.worker(6, grace, tag=2)]
+    return Case("gate --only-new", [*moving.NODES, *WEB, *moving.workers(6, grace)], release)
+
+
 CASES = {
+    "long-wait": {
+        "any restart waits for hours": (NOTE, slow_restart(moving.HOURS)),
+        "it waits for minutes": (NOTHING, slow_restart(300)),
+    },
     "pending-ahead": {
         "it takes the last capacity": (UNKNOWN, new_pod_beside(untried(1000), 8)),
         "there is capacity for both": (NOTHING, new_pod_beside(untried(1000), 7)),

@@ -112,6 +112,7 @@ class ChartTarget:
             takes_ownership=command.takes_ownership,
             waits=command.waits,
             waits_for_jobs=command.waits and command.waits_for_jobs,
+            wait_seconds=command.wait_seconds,
         )
 
     def template(self, action: HelmAction, values: UserValues, assumptions: Assumptions) -> str:

@@ -1,0 +1,145 @@
+"""The rules and the results of a timed run, in which rollouts go on while deleted pods take their grace period."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import Any, Final, Protocol
+
+from msgspec import Struct
+
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.store import Key
+from kschedctl.workloads import WorkloadKey
+
+QUICK_SECONDS: Final = 60
+"""A pod with more grace than this is slow."""
+DEFAULT_DEADLINE: Final = 600
+"""The default `progressDeadlineSeconds`. It also applies to the workloads that have no deadline."""
+
+
+class EndingPod(Struct, frozen=True):
+    """A pod that something under way removes, and the most seconds until it is gone."""
+
+    pod: Pod
+    workload: WorkloadKey
+    seconds: float
+
+
+class Timing(Struct, frozen=True):
+    """What a timed run knows beyond the objects.
+
+    Attributes:
+        deadlines: The deadlines that the manifests set.
+        min_ready_seconds: Those of the manifests' StatefulSets and DaemonSets, whose objects do not store them.
+        helm_timeouts: For how long Helm waits for each workload that it waits for.
+        pending_pods: The pending pods of the input whose waits are a part of the question.
+        ending_pods: The pods that leave on the clock, by the key of the stand-in that holds their capacity until then.
+        has_trials: Whether a slow pod has ended in the trial of a loss or a drain, so that those need timing too.
+    """
+
+    deadlines: Mapping[WorkloadKey, int] = {}
+    min_ready_seconds: Mapping[WorkloadKey, int] = {}
+    helm_timeouts: Mapping[WorkloadKey, float] = {}
+    pending_pods: frozenset[Key] = frozenset()
+    ending_pods: Mapping[Key, EndingPod] = {}
+    has_trials: bool = False
+
+
+class Trial(Protocol):
+    """A loss or a drain that is tried in a fork."""
+
+    @property
+    def title(self) -> str:
+        """It in words, as in "the loss of node a1"."""
+
+    def simulate(self, simulator: Any) -> object:
+        """Let it happen in the fork of a `Simulator`, and settle that."""
+
+    def __hash__(self) -> int: ...
+
+
+class NeedsTiming(Struct, frozen=True):
+    """Reports that time may decide a simulation which has ended a slow pod, or has skipped `minReadySeconds`."""
+
+    is_trial: bool
+
+
+class Lack(Enum):
+    """What a pod waits for."""
+
+    CAPACITY = auto()
+    QUOTA = auto()
+    VOLUME = auto()
+
+
+class Deadline(Enum):
+    """What limits a wait."""
+
+    PROGRESS = auto()
+    JOB = auto()
+    DEFAULT = auto()
+    HELM = auto()
+
+
+class Holder(Struct, frozen=True):
+    """The pod whose end has ended a wait.
+
+    Attributes:
+        key: Its namespace and name.
+        workload: The top of its chain of owners.
+        is_terminating: Whether it already terminates in the input.
+        is_under_way: Whether something other than the question removes it.
+    """
+
+    key: Key
+    workload: WorkloadKey
+    is_terminating: bool = False
+    is_under_way: bool = False
+
+
+class QuotaNeed(Struct, frozen=True):
+    """The `amount` of a quota's entry that covers the old and the new pods together."""
+
+    quota: WorkloadKey
+    entry: str
+    amount: str
+
+
+class LateWait(Struct, frozen=True, kw_only=True):
+    """The longest wait of a workload in one simulation, which is beyond its deadline.
+
+    Attributes:
+        workload: The workload.
+        pod: The pod that waits. A replacement has the name of the pod that it replaces.
+        is_replacement: Whether it is one.
+        holder: The pod that it waits for. None if only `minReadySeconds` exceeds Helm's timeout.
+        lack: What it needs of that pod.
+        seconds: The wait. For Helm's timeout, it is the time that all pods of the workload need.
+        retry_seconds: How much later its controller may try again, after a quota has refused the pod.
+        deadline: The seconds that it may wait.
+        limit: Where that deadline comes from.
+        pod_count: How many of the workload's pods are late.
+        trial: The loss or drain in which it waits, if it is not the question's own simulation.
+        node_count: The number of nodes before that trial.
+        quota_need: The quota that would spare it the wait.
+    """
+
+    workload: WorkloadKey
+    pod: Key
+    is_replacement: bool = False
+    holder: Holder | None
+    lack: Lack
+    seconds: float
+    retry_seconds: float = 0
+    deadline: float
+    limit: Deadline
+    pod_count: int = 1
+    trial: Trial | None = None
+    node_count: int = 0
+    quota_need: QuotaNeed | None = None
+
+    @property
+    def is_for_own_pods(self) -> bool:
+        """Whether the workload waits for one of its own old pods."""
+        return self.holder is not None and self.holder.workload == self.workload
