@@ -42,6 +42,21 @@ class StatefulSetPods:
         return [pod for pod in ended_pods if pod_ordinal(pod.name) in self._desired]
 
     @property
+    def held(self) -> list[Pod]:
+        """The deleted replicas that a finalizer or their kubelet keeps, so that their names stay taken.
+
+        Those of an unreachable node are left out, since the rules for failed nodes decide about them.
+        """
+        api_state = self._api_state
+        return [
+            pod
+            for pod in self.pods
+            if pod.is_terminating
+            and pod_ordinal(pod.name) in self._desired
+            and replica_shutdown_mode(api_state, pod) is not shutdown_mode(api_state, pod)
+        ]
+
+    @property
     def defers_ended(self) -> bool:
         """Whether the `ended` replicas must stay until the missing ones have been tried.
 

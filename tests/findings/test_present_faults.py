@@ -37,8 +37,9 @@ def test_ended_pod_that_keeps_its_name_blocks_a_stateful_set(command, phase):
     assert [entry["cause"]["code"] for entry in result.report["blocked"]] == ["old-pod-terminating"]
 
 
-@pytest.mark.parametrize(("minutes", "exit_code"), [(20, 2), (0, 0)])
-@pytest.mark.parametrize("phase", ["Failed", "Running"])
+@pytest.mark.parametrize(
+    ("phase", "minutes", "exit_code"), [("Failed", 20, 2), ("Running", 20, 1), ("Failed", 0, 0), ("Running", 0, 0)]
+)
 def test_release_does_not_free_the_name_of_a_stuck_pod(phase, minutes, exit_code):
     release = m.stateful_set("db", 1, m.pod_spec(200))
     assert strict_exit_code(Case("gate", [*BASE, DB, ended_pod(DB, phase, minutes)], [release])) == exit_code

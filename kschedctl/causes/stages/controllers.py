@@ -63,6 +63,8 @@ class WaitsForPod(StageCause, frozen=True, kw_only=True):
         node = store.find(Node, pod.spec.node_name)
         if node is not None and node.is_down:
             return replace(self, awaited=terminating_wording(pod, is_node_down=True))
+        if pod.is_terminating:
+            return replace(self, awaited=terminating_wording(pod, is_node_down=False))
         if record := cluster.records.start_failure(pod):
             return replace(self, awaited=start_wording(pod, record))
         if is_ready(pod):

@@ -69,12 +69,17 @@ def workloads_that_wait(settled: SettledCluster) -> Iterator[Finding]:
 
 @runs_on(SettledCluster)
 def replicas_stuck_terminating(settled: SettledCluster) -> Iterator[Finding]:
-    """Doubt the release of a StatefulSet whose replica is stuck terminating. The simulation lets that pod go."""
+    """Doubt the release of a StatefulSet whose replica is stuck terminating, unless it already fails."""
     result = settled.result
     if settled.is_preparation or result.spec.changes:  # a change may remove the pod or its finalizer
         return
+    stuck = {rollout.workload for rollout in result.stuck_rollouts if rollout.awaited_pod}
     for manifest in result.spec.manifests:
-        if isinstance(manifest, StatefulSet) and (pod := _overdue_replica(manifest, result)):
+        if (
+            isinstance(manifest, StatefulSet)
+            and workload_key(manifest) not in stuck
+            and (pod := _overdue_replica(manifest, result))
+        ):
             from kschedctl.whatif.shortfall_wording import terminating_wording  # a healthy cluster does not need it
 
             node = result.api_state.original.find(Node, pod.spec.node_name)

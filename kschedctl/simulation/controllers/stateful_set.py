@@ -125,7 +125,7 @@ class StatefulSetScaleDown:
         if not (self._is_requested and isinstance(stateful_set, StatefulSet)):
             return None
         pods = StatefulSetPods(self._api_state, stateful_set)
-        if not pods.condemned:
+        if not (pods.condemned or pods.held):
             return None
         wait = _wait_of(self._api_state, stateful_set, pods, pods.next_sync())
         if not wait.text:
@@ -157,7 +157,7 @@ class StatefulSetRollout(WorkloadRollout):
         sync = self._next_sync(pods, old_pods)
         deleted = {*sync.condemned, *sync.outdated}
         deleted.update(pod_ordinal(pod.name) for pod in pods.condemned if not pods.exists(pod))
-        kept_pods = (*old_pods, *(pods.ended if pods.defers_ended else ()))
+        kept_pods = (*old_pods, *pods.held, *(pods.ended if pods.defers_ended else ()))
         kept = {pod_ordinal(pod.name) for pod in kept_pods} - deleted
         missing = sorted(self._new_pod_by_ordinal.keys() - kept) if sync.creates_pods else []
         for pod in pods.with_ordinals([*deleted, *sync.ended, *missing]):
@@ -186,7 +186,7 @@ class StatefulSetRollout(WorkloadRollout):
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> RolloutWait:
         pods = StatefulSetPods(self._api_state, self._workload)
-        if not (self._new_pod_by_ordinal or pods.condemned):
+        if not (self._new_pod_by_ordinal or pods.condemned or pods.held):
             return RolloutWait()
         sync = self._next_sync(pods, old_pods)
         wait = _wait_of(self._api_state, self._workload, pods, sync)
@@ -203,8 +203,9 @@ class StatefulSetRollout(WorkloadRollout):
 
 
 def _wait_of(api_state: ApiState, stateful_set: StatefulSet, pods: StatefulSetPods, sync: Sync) -> RolloutWait:
-    """Describe the existing pod at which a sync stops."""
-    pod = next(filter(pods.exists, pods.with_ordinals([] if sync.awaited is None else [sync.awaited])), None)
+    """Describe the existing pod at which a sync stops, or else one that is never replaced."""
+    awaited_pods = filter(pods.exists, pods.with_ordinals([] if sync.awaited is None else [sync.awaited]))
+    pod = next(iter([*awaited_pods, *pods.held]), None)
     if pod is None:
         return RolloutWait()
     if pod.is_terminating:

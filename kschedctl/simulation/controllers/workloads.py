@@ -125,7 +125,8 @@ class WorkloadController(Controller):
 
     def _finish_scaling(self, api_state: ApiState, workload: Workload, applied: AppliedWorkload | None) -> None:
         create_missing_pods(api_state, workload, _max_pods(api_state, workload))
-        if isinstance(workload, StatefulSet) and StatefulSetPods(api_state, workload).condemned:
+        pods = StatefulSetPods(api_state, workload) if isinstance(workload, StatefulSet) else None
+        if pods is not None and (pods.condemned or pods.held):
             key = workload_key(workload)
             is_resumed = applied is not None and applied.template is None and not applied.scaled
             self._scale_downs[key] = StatefulSetScaleDown(
