@@ -38,6 +38,8 @@ _READ_SEPARATELY: Final = frozenset(
     )
 )
 """The attributes of an `ApiState` that compare by identity. Their contents are among the premises."""
+_ONLY_FOR_REPORTS: Final = frozenset(("stopwatch", "is_baseline"))
+"""Each fork starts its own stopwatch from the timing, which is a premise. A baseline differs only in its silence."""
 _UNREAD_BY_FORKS: Final = ("_derived_cache", "lingering")
 """The attributes of a `LoadedCluster` that only a cache or the start of a simulation reads."""
 
@@ -125,9 +127,10 @@ def _settings(settled: SimulationResult) -> object:
     api_state = settled.api_state
     session = settled.session
     inputs = session.admission_inputs
+    omitted = _READ_SEPARATELY | _ONLY_FOR_REPORTS
     pending = (task for task in api_state.tracked_by_key.values() if task.node is None)
     return (
-        {name: value for name, value in vars(api_state.forked()).items() if name not in _READ_SEPARATELY},
+        {name: value for name, value in vars(api_state.forked()).items() if name not in omitted},
         [(task.key, task.record and task.record.pod.nominated_node_name) for task in pending],
         (api_state.immediate_volumes.open_classes, api_state.immediate_volumes.on_one_node),
         (simulator.make_loop, simulator.informer.resizing_pods),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
+from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from msgspec import Struct, field
@@ -83,7 +84,7 @@ class LossTrials:
         self._reach = reach
         unit, count = tolerance.counts[0]
         self._failures = {loss.failed: loss for loss in possible_losses(simulator, unit, count)}
-        self._known = known or KnownTrials({}, {})
+        self._known = known or KnownTrials(simulator)
         self.losses = {loss: self._pools_of(loss) for loss in self._failures if self._reached_nodes(loss)}
 
     def is_proven_safe(self, loss: LostUnits) -> bool:
@@ -100,11 +101,12 @@ class LossTrials:
         if (outcome := self._known.find((loss, order))) is not None:
             return outcome
         if seeks_proof and self.is_proven_safe(loss):
-            self._known.add((loss, order), outcome := LossMeasurement())
-            return outcome
-        with self._judge.settled.session.quotas.measuring_peaks() as peaks, self.trial(loss, order) as result:
-            self._known.add((loss, order), outcome := self.measure(loss, result), peaks)
-        return outcome
+            return self._known.add_proven((loss, order), LossMeasurement())
+        return self._known.add_tried((loss, order), partial(self._measured_trial, loss, order))
+
+    def _measured_trial(self, loss: LostUnits, order: int) -> LossMeasurement:
+        with self.trial(loss, order) as result:
+            return self.measure(loss, result)
 
     @contextmanager
     def trial(

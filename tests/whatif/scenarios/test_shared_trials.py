@@ -3,10 +3,14 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 import kschedctl
+from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.operations.simulate.api import SimulationQuestion, scheduling_options, simulation_spec
+from kschedctl.parallel.side_results import collecting
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.timing import NeedsTiming, Timing
 from kschedctl.whatif.manifests import load_manifests
 from kschedctl.whatif.orders import Question, attempts, numbered_order
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
@@ -14,6 +18,7 @@ from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.loss_trials import LossTrials
 from kschedctl.whatif.scenarios.shared_trials import SharedTrials
+from kschedctl.whatif.simulate import simulate
 from tests.support import manifests as m
 from tests.support.pull_requests import app, deploy, job, resource, write
 
@@ -115,3 +120,35 @@ def test_shared_trials_equal_own_trials(in_tmp_path, seed):
     unread = {"higher quota", "autoscaler", "idle CronJob"}
     assert unread <= takers <= unread | {"full quota", "exceeded quota", "few pods"}
     assert outcomes[list(results).index("exceeded quota")] != outcomes[0]
+
+
+def test_shared_trial_reports_the_same_waits_and_only_on_the_same_clock(in_tmp_path):
+    slow = app("slow", 3, 3000, terminationGracePeriodSeconds=3600)
+    manifests = [m.priority_class("high", 100), app("api", 1, 1500, priorityClassName="high"), slow]
+    deploy(manifests, [m.node("a1", "a", 4500), m.node("a2", "a"), m.node("b1", "b")])
+    session = kschedctl.Cluster.load("cluster.json").session
+    release = load_manifests([write("release.yaml", manifests)])
+    tolerance = FailureTolerance(nodes=1)
+    shared = SharedTrials()
+
+    def reported(timing, *, is_baseline=False):
+        """Return whether the trial was known, and what it has reported."""
+        loaded = LoadedCluster(session.objects, timing=timing)
+        own_session = session.with_autoscaling(replace(session.autoscaling, loaded=loaded))
+        spec = simulation_spec(SimulationQuestion(), replace(release, is_baseline=is_baseline))
+        result = simulate(own_session, session.scheduler.options, spec)
+        known = shared.of(result, tolerance)
+        is_known = known.find((("a1",), 0)) is not None
+        with collecting() as side_results:
+            LossTrials(result.simulator, tolerance, Everywhere(Impact(result, result)), known).outcome(("a1",))
+        return is_known, side_results
+
+    timing = Timing(has_trials=True)
+
+    assert reported(None) == (False, [NeedsTiming(is_trial=True)])
+    assert reported(None) == (True, [NeedsTiming(is_trial=True)])
+    assert reported(None, is_baseline=True) == (True, [])
+    assert reported(timing, is_baseline=True) == (False, [])
+    is_known, waits = reported(timing)
+    assert (is_known, [wait.workload.name for wait in waits]) == (False, ["api"])
+    assert reported(timing) == (True, waits)
