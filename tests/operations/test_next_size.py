@@ -2,8 +2,9 @@
 
 import pytest
 
+from tests.support import cli
 from tests.support import manifests as m
-from tests.support.pull_requests import app, resource
+from tests.support.pull_requests import app, deploy, resource, write
 
 NODES = [m.node(name, "a") for name in ("a1", "a2", "a3")]
 CODE = "larger-replacements"
@@ -100,3 +101,21 @@ def test_fix_that_holds_only_for_the_old_pods_has_a_doubt(gate):
 
     assert result["fixes"]
     assert all("until the pods of StatefulSet shop/vault" in fix["doubt"] for fix in result["fixes"])
+
+
+@pytest.mark.parametrize(
+    ("flags", "size", "is_in_doubt"),
+    [
+        (SURVIVE, 2900, True),
+        (SURVIVE, 1000, False),
+        ((), 2900, False),
+        (("--shrink",), 2900, True),
+        (("--shrink",), 600, False),
+    ],
+)
+def test_plan_that_lacks_nodes_for_the_next_pods_is_in_doubt(in_tmp_path, flags, size, is_in_doubt):
+    deploy(vault(500), NODES)
+
+    report = cli.run("plan", "-o", "json", "-c", "cluster.json", "-f", write("head.yaml", vault(size)), *flags).report
+
+    assert (CODE in {caveat["code"] for caveat in report["cluster"]["caveats"]}) == is_in_doubt
