@@ -1,0 +1,1 @@
+"""Compare gates on damaged StatefulSets with the real kube-controller-manager."""
