@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import TypeVar
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.objects.constraints import Affinity, PodAffinity, PodAffinityTerm, TopologySpreadConstraint
+from kschedctl.objects.constraints import PodAffinity, PodAffinityTerm, TopologySpreadConstraint
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod import Pod, PodSpec
 
 _Term = TypeVar("_Term", bound=PodAffinityTerm | TopologySpreadConstraint)
 
@@ -36,32 +37,44 @@ def merge_label_keys(
     """
     if not has_label_keys(spec):
         return spec
-    constraints = spec.topology_spread_constraints
-    if merges_spread:
-        constraints = tuple(_merge_term(constraint, labels, skip_merged) for constraint in constraints)
-    affinity = spec.affinity and _merge_affinity(spec.affinity, labels, skip_merged)
+    merge = partial(_merge_term, labels=labels, skip_merged=skip_merged)
+    merged = _map_terms(spec, merge)
+    return merged if merges_spread else replace(merged, topology_spread_constraints=spec.topology_spread_constraints)
+
+
+def as_submitted(pod: Pod) -> Pod:
+    """Return a stored pod without the merged requirements, for which the API server would refuse a new pod."""
+    return replace(pod, spec=_map_terms(pod.spec, _unmerge_term)) if has_label_keys(pod.spec) else pod
+
+
+def _map_terms(spec: PodSpec, transform: Callable[[Any], Any]) -> PodSpec:
+    def map_rules(rules: PodAffinity) -> PodAffinity:
+        preferred_terms = tuple(
+            replace(weighted_term, pod_affinity_term=transform(weighted_term.pod_affinity_term))
+            for weighted_term in rules.preferred
+        )
+        return PodAffinity(
+            required_during_scheduling_ignored_during_execution=tuple(map(transform, rules.required)),
+            preferred_during_scheduling_ignored_during_execution=preferred_terms,
+        )
+
+    affinity = spec.affinity and replace(
+        spec.affinity,
+        pod_affinity=spec.affinity.pod_affinity and map_rules(spec.affinity.pod_affinity),
+        pod_anti_affinity=spec.affinity.pod_anti_affinity and map_rules(spec.affinity.pod_anti_affinity),
+    )
+    constraints = tuple(map(transform, spec.topology_spread_constraints))
     return replace(spec, topology_spread_constraints=constraints, affinity=affinity)
 
 
-def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
-    return replace(
-        affinity,
-        pod_affinity=affinity.pod_affinity and _merge_pod_affinity(affinity.pod_affinity, labels, skip_merged),
-        pod_anti_affinity=affinity.pod_anti_affinity
-        and _merge_pod_affinity(affinity.pod_anti_affinity, labels, skip_merged),
-    )
-
-
-def _merge_pod_affinity(pod_affinity: PodAffinity, labels: Mapping[str, str], skip_merged: bool) -> PodAffinity:
-    required_terms = tuple(_merge_term(term, labels, skip_merged) for term in pod_affinity.required)
-    preferred_terms = tuple(
-        replace(weighted_term, pod_affinity_term=_merge_term(weighted_term.pod_affinity_term, labels, skip_merged))
-        for weighted_term in pod_affinity.preferred
-    )
-    return PodAffinity(
-        required_during_scheduling_ignored_during_execution=required_terms,
-        preferred_during_scheduling_ignored_during_execution=preferred_terms,
-    )
+def _unmerge_term(term: _Term) -> _Term:
+    if term.label_selector is None:
+        return term
+    merged = {(key, "In") for key in term.match_label_keys}
+    if isinstance(term, PodAffinityTerm):
+        merged.update((key, "NotIn") for key in term.mismatch_label_keys)
+    own = tuple(each for each in term.label_selector.match_expressions if (each.key, each.operator) not in merged)
+    return replace(term, label_selector=replace(term.label_selector, match_expressions=own))
 
 
 def _merge_term(term: _Term, labels: Mapping[str, str], skip_merged: bool) -> _Term:

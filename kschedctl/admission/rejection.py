@@ -82,6 +82,8 @@ class FieldProblem(Struct, frozen=True):
     """The edit that the message implies, as an instruction such as `Set restartPolicy to OnFailure or Never`."""
     edits: tuple[FieldEdit, ...] = ()
     """The alternative ways to make that correction, unless it needs a value that only the user knows."""
+    changed_path: str = ""
+    """The immutable field that has changed. The API server may name only its parent in `path`."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message

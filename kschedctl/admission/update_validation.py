@@ -120,7 +120,8 @@ def update_problems(
     for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
         problem = _immutable_error(Field(path, new_value), new_object, gates)
         hint = f"Restore the live {path}"
-        yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
+        hint = "Give the Job a new name" if isinstance(new_object, Job) else hint
+        yield replace(problem, hint=hint, changed_path=path)
     if isinstance(old_object, PersistentVolumeClaim) and isinstance(new_object, PersistentVolumeClaim):
         yield from _claim_size_problems(old_object, new_object)
     elif isinstance(old_object, Job) and isinstance(new_object, Job):

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from kschedctl.admission.match_label_keys import as_submitted
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.steps.candidate_fix import Verification
@@ -84,7 +85,7 @@ class GroupVerifier(FixVerifier):
         """Put the scheduled members on their nodes, so that replacements of evicted pods cannot use that capacity."""
         cluster = self.session.cluster
         scheduled_members = [member for member in members if member.full_name in node_by_member]
-        for record in NewPods(self.session).enter(scheduled_members):
+        for record in NewPods(self.session).enter(list(map(as_submitted, scheduled_members))):
             if isinstance(record, PodRecord):
                 cluster.assume(record.id, cluster.nodes.row_of[node_by_member[record.full_name]])
 

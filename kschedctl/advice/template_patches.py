@@ -73,9 +73,10 @@ def _translate_operation(operation: Operation, pod: Any, template: Any) -> Opera
     ends_in_index = isinstance(pod_parent, list) and last_token != "-"
     if operation["op"] == "remove" or ends_in_index:
         template_tokens.append(_token_in_template(last_token, pod_parent, template_parent))
-        return {**operation, "path": pointer(*template_tokens)}
+        value = {"value": _as_written(operation["value"])} if "value" in operation else {}
+        return {**operation, **value, "path": pointer(*template_tokens)}
     # The template may lack the field or its parents, if the pod got them as defaults.
-    return add_with_parents(template, operation["value"], *template_tokens, last_token)
+    return add_with_parents(template, _as_written(operation["value"]), *template_tokens, last_token)
 
 
 def _token_in_template(pod_token: str, pod_parent: Any, template_parent: Any) -> str | int:
@@ -92,9 +93,28 @@ def _token_in_template(pod_token: str, pod_parent: Any, template_parent: Any) ->
     name = pod_entry.get("name") if isinstance(pod_entry, dict) else None
     for index, template_entry in enumerate(template_parent):
         has_same_name = name is not None and isinstance(template_entry, dict) and template_entry.get("name") == name
-        if has_same_name or template_entry == pod_entry:
+        if has_same_name or _as_written(template_entry) == _as_written(pod_entry):
             return index
     raise LookupError(pod_token)
+
+
+def _as_written(value: Any) -> Any:
+    """Return a part of a pod without the requirements that the API server has merged into selectors for label keys.
+
+    They have the values of one pod, such as its pod-template-hash, and so must never get into a template.
+    """
+    if isinstance(value, list | tuple):
+        return list(map(_as_written, value))
+    if not isinstance(value, dict):
+        return value
+    written = {name: _as_written(child) for name, child in value.items()}
+    merged = {(key, "In") for key in written.get("matchLabelKeys") or ()}
+    merged.update((key, "NotIn") for key in written.get("mismatchLabelKeys") or ())
+    if merged and (selector := written.get("labelSelector")):
+        requirements = selector.pop("matchExpressions", None) or ()
+        if own := [each for each in requirements if (each.get("key"), each.get("operator")) not in merged]:
+            selector["matchExpressions"] = own
+    return written
 
 
 def _child_value(parent_value: Any, path_token: str | int) -> Any:

@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.match_label_keys import as_submitted
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.patch_composition import compose_patches
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, edits_of
@@ -156,7 +157,7 @@ class FixVerifier:
             # The pod is not created again, so the controllers that intercept new pods do not see it.
             admitted = session.add_candidate(_with_owner_uids(pod))
             return admitted if isinstance(admitted, PodRecord) else None
-        (created,) = NewPods(session).enter([_with_owner_uids(pod)])
+        (created,) = NewPods(session).enter([as_submitted(_with_owner_uids(pod))])
         return created if isinstance(created, PodRecord) else None
 
     def _adds_unknown_mutation(self, edited_pod: AdmittedPod) -> bool:

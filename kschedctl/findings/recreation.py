@@ -13,14 +13,16 @@ from kschedctl.admission.rejection import RuleViolation
 from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import ClusterInput
-from kschedctl.findings.wording import option_reference, titles_of
+from kschedctl.findings.wording import kubectl_on, option_reference, titles_of
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _STATELESS_KINDS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES) - {"StatefulSet"}
 """Only these get a command. A test cannot show what deleting another kind does to data, or to its users."""
@@ -67,6 +69,47 @@ def with_recreation(
         alternative=alternative,
         proposals=(*finding.proposals, *proposals),
     )
+
+
+def with_orphaning_deletion(
+    finding: Finding, keys: Sequence[WorkloadKey], release: ManifestSet, cluster: ClusterInput | None
+) -> Finding:
+    """Lead with a deletion that keeps the pods, if a chart writes its own version into immutable claim templates.
+
+    No value sets such a label back. A simulated deletion stops the pods, so this advice is not tested.
+    """
+    if cluster is None or any(proposal.is_repair and proposal.deletions for proposal in finding.proposals):
+        return finding
+    live = loaded_records(cluster.session.autoscaling.loaded).store
+    manifests = {workload_key(obj): obj for obj in release.objects if isinstance(obj, StatefulSet)}
+    labels = [
+        _changed_version_labels(live.find(StatefulSet, key.name, key.namespace), manifests.get(key)) for key in keys
+    ]
+    if not all(labels):
+        return finding
+    return replace(
+        finding,
+        next_step=f"Delete {titles_of(keys)} with --cascade=orphan, which keeps the pods and PVCs, and deploy again. "
+        f"That recurs until the chart drops the label {format_names(labels[0])} from volumeClaimTemplates",
+        alternative="",
+        commands=tuple(f"{kubectl_on('delete', key)} --cascade=orphan" for key in keys),
+        proposals=(),
+    )
+
+
+def _changed_version_labels(live: StatefulSet | None, manifest: StatefulSet | None) -> list[str]:
+    """Return the version labels that differ in the claim templates, if the new StatefulSet would adopt the pods."""
+    if live is None or manifest is None or live.spec.selector != manifest.spec.selector:
+        return []
+    old_labels = {template.name: template.metadata.labels for template in live.spec.volume_claim_templates}
+    new_labels = {template.name: template.metadata.labels for template in manifest.spec.volume_claim_templates}
+    if old_labels.keys() != new_labels.keys():  # The pods would get other, empty volumes.
+        return []
+    return [
+        key
+        for key in VERSION_LABELS
+        if any(labels.get(key) not in (None, old_labels[name].get(key)) for name, labels in new_labels.items())
+    ]
 
 
 def _has_nothing_to_lose(key: WorkloadKey, cluster: Store) -> bool:

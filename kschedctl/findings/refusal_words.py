@@ -98,7 +98,8 @@ def _rejected(refusal: Refusal) -> Wording:
         return Wording(f"{message}: it {first.flaw}", (as_sentence(first.origin), refusal.quoted))
     field = _short_path(first)
     if first.is_immutable and field:
-        message += f", because its {field} field is immutable"
+        changed_field = first.changed_path if field == "spec" and first.changed_path else field
+        message += f", because its {changed_field} field is immutable"
     elif first.culprit and field:
         message = f"the {field.partition('[')[0]} of {refusal.target} conflicts with {title_of(refusal.culprit)}"
     elif first.culprit:

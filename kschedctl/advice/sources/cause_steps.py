@@ -30,7 +30,8 @@ from kschedctl.causes.steps.edits import ObjectPatch, Reference
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.steps.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, fitted_patch
+from kschedctl.objects.json_patch import Operation, fitted_patch, split_pointer
+from kschedctl.objects.well_known import VERSION_LABELS
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.changes.object_changes import AddObject, reference_key
 from kschedctl.whatif.evaluation.candidates import template_pod
@@ -112,10 +113,17 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
     if isinstance(cause, PolicyDenied):
         suspects += question.what_changed.label_changes(key)
         suspects += question.what_changed.misspelled_labels(key, settings)
+    suspects = [suspect for suspect in suspects if not _is_version_of_claim_template(suspect)]
     proven = question.what_changed.proven(key)
     suspects.sort(key=lambda suspect: not (suspect in proven or _is_near(suspect, paths)))
     as_step = partial(suspect_step, key=key, question=question)
     return map(as_step, passing_suspects(trials, key, suspects, lambda suspect: helps(as_step(suspect))))
+
+
+def _is_version_of_claim_template(suspect: Suspect) -> bool:
+    """Return whether a suspect is a label that follows the version of a chart, so that no user can set it back."""
+    tokens = split_pointer(suspect.evidence[0].path)
+    return "volumeClaimTemplates" in tokens and "labels" in tokens and tokens[-1] in VERSION_LABELS
 
 
 def candidate_steps(definitions: Definitions, cause: StageCause) -> Iterator[ChangeStep]:

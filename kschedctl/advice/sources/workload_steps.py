@@ -20,6 +20,7 @@ from kschedctl.advice.sources.question_steps import MAX_WORKLOADS
 from kschedctl.advice.trials import Trials, without_preemption
 from kschedctl.advice.workload_changes import change_step, patch_changes
 from kschedctl.advice.workload_trial import WorkloadTrial
+from kschedctl.causes.base import key_of_named
 from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.candidate_fix import CandidateFix
 from kschedctl.causes.steps.edits import Reference
@@ -44,7 +45,26 @@ def pod_steps(blocked: PodToFix, definitions: Definitions, trials: Trials | None
     else:
         trial = WorkloadTrial(trials, FailedSimulation(trials.question.main), blocked)
         fixes = _fitting(blocked, list(filter(None, map(trial.confirm, trial.own_candidates()))), trial.confirm)
-    return (change_step(fix, blocked.target, definitions) for fix in fixes if blocked.target.can_apply(fix.steps))
+    unwritable = []
+    for fix in fixes:
+        if blocked.target.can_apply(fix.steps):
+            yield change_step(fix, blocked.target, definitions)
+        else:
+            unwritable.append(fix)
+    # A cause that names the object which gives the pod a setting has better advice for that setting.
+    cause = trials.question.causes.get(blocked.workload) if trials else None
+    if unwritable and (cause is None or cause.owner is None or key_of_named(cause.owner) == blocked.workload):
+        yield _step_without_patch(unwritable[0], blocked, definitions)
+
+
+def _step_without_patch(fix: CandidateFix, blocked: PodToFix, definitions: Definitions) -> ChangeStep:
+    """Return the last resort for a candidate that edits something which the pod has, and its template lacks."""
+    note = (
+        f"The template of {blocked.target.target.key.in_words} does not have that setting, so there is no patch. "
+        "Look for it in the admission webhooks and policies that change these pods."
+    )
+    first = replace(fix.steps[0], consequence=note, is_last_resort=True, is_manual=True)
+    return change_step(replace(fix, steps=(first, *fix.steps[1:])), blocked.target, definitions)
 
 
 def disruptive_alternatives(blocked: PodToFix, trials: Trials) -> Iterator[ChangeStep]:
@@ -101,13 +121,30 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             if fix.steps[0].kind == FixKind.NEW_NODE and not fix.steps[0].is_last_resort:
                 continue  # `node_steps` adds nodes of the existing sizes.
             if step := _confirmed_step(fix, trial, failures.steps):
-                # A fix for capacity, such as a lower request, is sized for one workload.
-                peers = [] if Trait.CAPACITY in step.kind.traits else same_cause
-                yield from widened_to_peers(step, key, peers, failures, also_alone=True)
+                yield from _for_equal_workloads(step, key, same_cause, failures)
+
+
+def _for_equal_workloads(
+    step: ChangeStep, key: WorkloadKey, same_cause: Sequence[WorkloadKey], failures: Failures
+) -> Iterator[Steps]:
+    """Yield a step for the workloads that share its setting. A cut of one of them alone would be arbitrary."""
+    if step.kind is FixKind.REQUEST and not step.evidence:
+        requests = _requests_of(key, failures)
+        equals = [other for other in same_cause if _requests_of(other, failures) == requests]
+        if shared := list(widened_to_peers(step, key, equals, failures, also_alone=False)):
+            return iter([(replace(steps[0], consequence=step.consequence),) for steps in shared])
+    # Any other fix for capacity is sized for one workload.
+    peers = [] if Trait.CAPACITY in step.kind.traits else same_cause
+    return widened_to_peers(step, key, peers, failures, also_alone=True)
+
+
+def _requests_of(key: WorkloadKey, failures: Failures) -> object:
+    _, pod = failures.workloads[key]
+    return pod.record.pod_class.requests if pod.record else key
 
 
 def with_nodes_joined(steps: Steps) -> Steps:
-    """Merge the last step into an earlier one, if both add the same larger nodes for the same workload.
+    """Merge the last step into an earlier one, if both add the same larger nodes.
 
     The search adds such nodes round by round, but a user should read "add 3 nodes" once.
     """
@@ -120,8 +157,8 @@ def with_nodes_joined(steps: Steps) -> Steps:
 
 def _joined_node_step(first: ChangeStep, second: ChangeStep) -> ChangeStep | None:
     """Return one step that adds the nodes of both, or None if they cannot be joined."""
-    adds_larger_nodes = second.kind is FixKind.NEW_NODE and second.is_last_resort
-    if not adds_larger_nodes or second.origin is None or first.subject != second.subject:
+    add_larger_nodes = all(step.kind is FixKind.NEW_NODE and step.is_last_resort for step in (first, second))
+    if not add_larger_nodes or second.origin is None:
         return None
     with_node_count = second.origin.steps[0].with_node_count
     additions = [change for change in (*first.changes, *second.changes) if isinstance(change, AddNode)]
@@ -130,7 +167,8 @@ def _joined_node_step(first: ChangeStep, second: ChangeStep) -> ChangeStep | Non
         return None
     candidate = with_node_count(sum(addition.count for addition in additions))
     origin = replace(second.origin, steps=(candidate,))
-    return replace(first, text=candidate.text, changes=candidate.explicit_changes, origin=origin)
+    workloads = first.workloads | second.workloads
+    return replace(first, text=candidate.text, changes=candidate.explicit_changes, origin=origin, workloads=workloads)
 
 
 def _displaces_pods(candidate: tuple[CandidateFix, WorkloadTrial]) -> bool:

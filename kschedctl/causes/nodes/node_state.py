@@ -8,12 +8,16 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.causes.naming import kubectl_command
+from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import as_sentence, duration_phrase
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.objects.wording import Wording
+from kschedctl.simulation.agents.lookup import startup_agents
 from kschedctl.simulation.handwritten import TAINT_BY_CONDITION
-from kschedctl.simulation.records import Record, Records
+from kschedctl.simulation.records import SILENT_GRACE, Record, Records
+from kschedctl.workloads.readiness import is_ready
 
 FAULT_REPAIRS: Final = {
     "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
@@ -49,6 +53,13 @@ def node_fault(node: Node, records: Records) -> Wording | None:
     taint_keys = {taint.key for taint in node.spec.taints if taint.is_hard}
     for key, repair in FAULT_REPAIRS.items():
         condition = condition_by_taint.get(key)
+        if key in taint_keys and (agent_pod := ready_agent_pod(node, key, records)):
+            return Wording(
+                f"it still has the startup taint {key}",
+                (left_behind_text(agent_pod),),
+                f"Remove that taint from {node.name}",
+                (kubectl_command("taint", "nodes", node.name, f"{key}-"),),
+            )
         if condition is not None or key in taint_keys:
             return Wording(
                 _FAULT_REASONS.get(key, f"it still has the startup taint {key}"),
@@ -57,6 +68,23 @@ def node_fault(node: Node, records: Records) -> Wording | None:
                 (kubectl_command("describe", "node", node.name),),
             )
     return None
+
+
+def ready_agent_pod(node: Node, taint_key: str, records: Records) -> Pod | None:
+    """Return the pod that should have removed a startup taint, if it has been ready for too long to still do so."""
+    agents = startup_agents(records.store.all(DaemonSet), taint_key)
+    pods = [pod for agent in agents for pod in records.store.pods_of(agent) if pod.spec.node_name == node.name]
+    for pod in pods:
+        ready = records.condition(pod, "Ready", "True")  # A snapshot stores only that a pod is not ready.
+        is_settled = records.is_older(SILENT_GRACE, pod.metadata.creation_timestamp, ready.time if ready else None)
+        if not (is_settled and pod.status.phase == "Running" and is_ready(pod)):
+            return None
+    return next(iter(pods), None)
+
+
+def left_behind_text(agent_pod: Pod) -> str:
+    """Say that the pod of an agent needs no repair."""
+    return f"Pod {agent_pod.full_name} is ready there, but has not removed the taint."
 
 
 def _condition_evidence(condition: Record, records: Records) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from kschedctl.causes.facts import is_movable
 from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.causes.managed_labels import is_maintenance_taint, is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
-from kschedctl.causes.nodes.node_state import FAULT_REPAIRS
+from kschedctl.causes.nodes.node_state import FAULT_REPAIRS, left_behind_text, ready_agent_pod
 from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
@@ -35,6 +35,7 @@ from kschedctl.objects.taint_roles import is_removal_taint, is_status_taint, is_
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import CORDON_TAINT, OUT_OF_SERVICE_TAINT
 from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.simulation.records import loaded_records
 from kschedctl.whatif.own_nodes import OwnNodes, is_system_node, own_nodes
 from kschedctl.whatif.own_pools import is_own_node_pool
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -110,7 +111,7 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[CandidateSteps
         if not any(taint.key in FAULT_REPAIRS for taint in blocking_taints):
             yield tuple(_toleration_steps(context, blocking_taints))
         for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
-            yield tuple(_taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row))
+            yield tuple(_taint_removal_steps(context, blocking_taints, node_row))
 
 
 def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
@@ -215,11 +216,24 @@ def _runs_pod_of_same_namespace(context: FixContext, row: int) -> bool:
     return any(record.namespace == context.pod.namespace and not is_daemon_set_pod(record.pod) for record in records)
 
 
-def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[CandidateStep]:
+def _taint_removal_steps(
+    context: FixContext, blocking_taints: tuple[Taint, ...], node_row: int
+) -> Iterator[CandidateStep]:
     """Yield the steps that together clear one node's blocking taints: a repair for a fault, and else a removal."""
+    node = context.cluster.nodes.objects[node_row]
     for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
+        if agent_pod := ready_agent_pod(node, taint_key, loaded_records(context.session.autoscaling.loaded)):
+            yield CandidateStep(
+                FixKind.SETTING,
+                f"Remove the startup taint {taint_key} from {node.name}",
+                (edit,),
+                consequence=f"{left_behind_text(agent_pod)} Its logs may show why.",
+                node_row=node_row,
+                dedup_key=taint_key,
+            )
+            continue
         yield CandidateStep(
             FixKind.NODE_REPAIR,
             f"{FAULT_REPAIRS[taint_key]} {node.name}",

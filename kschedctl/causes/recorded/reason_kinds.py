@@ -23,6 +23,7 @@ class ReasonKind(NamedTuple):
         advice: The template for the next step.
         is_routine: Whether healthy pods get this reason too, from the nodes that are not meant for them.
         points_elsewhere: Whether the reason only says that the pod belongs on other nodes.
+        pinned_advice: Replaces `advice` for a DaemonSet's pod, which can run only on its `node`.
     """
 
     prefix: str
@@ -32,6 +33,7 @@ class ReasonKind(NamedTuple):
     advice: str
     is_routine: bool = False
     points_elsewhere: bool = False
+    pinned_advice: str = ""
 
 
 REASON_KINDS: Final = (
@@ -64,6 +66,7 @@ REASON_KINDS: Final = (
         field="spec.nodeSelector",
         predicate="{fail} to match its {selection}",
         advice="Correct the {selection} of {owner}, or ask an administrator for a node that matches",
+        pinned_advice="Ask an administrator whether {node} still exists and matches the {selection} of {owner}",
         is_routine=True,
         points_elsewhere=True,
     ),
@@ -73,6 +76,7 @@ REASON_KINDS: Final = (
         field="spec.containers",
         predicate="already {have} host port {ports} in use",
         advice="Remove or change the hostPort of {owner}, or ask an administrator for another node",
+        pinned_advice="Remove or change the hostPort of {owner}, or ask an administrator which pod uses it on {node}",
     ),
     ReasonKind(
         prefix="Too many pods",
@@ -80,6 +84,7 @@ REASON_KINDS: Final = (
         field="",
         predicate="{are} at the pod limit",
         advice="Ask an administrator for another node or a higher maxPods",
+        pinned_advice="Ask an administrator to move a pod off {node}, or for a higher maxPods",
     ),
     ReasonKind(
         prefix="Insufficient ",
@@ -87,6 +92,8 @@ REASON_KINDS: Final = (
         field="spec.containers",
         predicate="{have} too little free {rest} for its request of {request}",
         advice="Ask an administrator for a node with {request} {rest} free, "
+        "or lower that request if {owner} needs less",
+        pinned_advice="Ask an administrator to free {request} {rest} on {node}, "
         "or lower that request if {owner} needs less",
     ),
     ReasonKind(
@@ -108,6 +115,7 @@ REASON_KINDS: Final = (
         code=CauseCode.VOLUME_ATTACH_LIMIT,
         field="spec.volumes",
         predicate="cannot attach another volume",
+        pinned_advice="Ask an administrator to move a pod with volumes off {node}",
         advice="Ask an administrator for another node",
     ),
     ReasonKind(
@@ -116,6 +124,7 @@ REASON_KINDS: Final = (
         field="spec.volumes",
         predicate="cannot reach the volume of PVC {claims}",
         advice="Ask an administrator for a node that can reach the volume of PVC {claims}",
+        pinned_advice="Give {owner} a volume that {node} can reach, in place of PVC {claims}",
         points_elsewhere=True,
     ),
     ReasonKind(
@@ -124,6 +133,7 @@ REASON_KINDS: Final = (
         field="spec.volumes",
         predicate="cannot reach the volume of PVC {claims}",
         advice="Ask an administrator for a node that can reach the volume of PVC {claims}",
+        pinned_advice="Give {owner} a volume that {node} can reach, in place of PVC {claims}",
         points_elsewhere=True,
     ),
     ReasonKind(
@@ -132,6 +142,7 @@ REASON_KINDS: Final = (
         field="spec.volumes",
         predicate="cannot reach the volume of PVC {claims}",
         advice="Ask an administrator for a node that can reach the volume of PVC {claims}",
+        pinned_advice="Give {owner} a volume that {node} can reach, in place of PVC {claims}",
         points_elsewhere=True,
     ),
     ReasonKind(
@@ -178,12 +189,14 @@ REASON_KINDS: Final = (
         field="spec.affinity.podAntiAffinity",
         predicate="{are} ruled out by its pod anti-affinity",
         advice="Ask an administrator for another node, or make the anti-affinity of {owner} preferred",
+        pinned_advice="Make the anti-affinity of {owner} preferred, or have the conflicting pod moved off {node}",
     ),
     ReasonKind(
         prefix="node(s) didn't satisfy existing pods anti-affinity",
         code=CauseCode.EXISTING_POD_ANTI_AFFINITY,
         field="metadata.labels",
         predicate="{are} ruled out by the anti-affinity of running pods",
+        pinned_advice="Ask an administrator to move the pod with that anti-affinity off {node}",
         advice="Ask an administrator for another node",
     ),
     ReasonKind(

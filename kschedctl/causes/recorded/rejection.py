@@ -42,8 +42,11 @@ from kschedctl.simulation.records import SCALE_UP_REASONS, SILENT_GRACE, Records
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.changes.losses import with_price_of_restart
 from kschedctl.whatif.changes.object_changes import StrategicPatch
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import pinned_node
 
 _UNBOUND_CLAIMS: Final = "pod has unbound immediate PersistentVolumeClaims"
+_SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 _TAINTED: Final = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
 
 
@@ -90,6 +93,8 @@ def recorded_rejection(pod: Pod, message: str, records: Records, *, has_all_pods
         # The scheduler rejected the pod before it tried any node.
         return _claim_rejection(pod, message, records) or _unfamiliar_rejection(pod, message)
     reasons = [_CountedReason(_kind_of(text), text, count) for text, count in parsed.reasons.items()]
+    if _only_node(pod):  # All other nodes fail the affinity that ties the pod to its own.
+        reasons = [reason for reason in reasons if reason.kind.code not in _SELECTIONS] or reasons
     can_check_affinity = has_all_pods or _dump_can_explain_affinity(reasons, pod, records)
     if can_check_affinity and (unmet := unmet_affinity(pod, records.store)):
         # This rules out every node, so neither another reason nor a new node matters yet.
@@ -107,7 +112,7 @@ def recorded_rejection(pod: Pod, message: str, records: Records, *, has_all_pods
         wording = with_taint_policy(wording, pod, records.store)
     if main.kind.code in POD_CONFLICTS:
         wording = _with_rollout_advice(wording, pod, main.node_count, records)
-    if any(reason.kind.code == CauseCode.VOLUME_TOPOLOGY for reason in leading_reasons):
+    if not _only_node(pod) and any(reason.kind.code == CauseCode.VOLUME_TOPOLOGY for reason in leading_reasons):
         wording = with_bound_volumes(wording, main.kind.code, pod, records.store)
     wording = _with_cluster_response(wording, pod, records)
     cause = RecordedRejection(code=main.kind.code, field=main.kind.field, message=message, wording=wording)
@@ -157,6 +162,11 @@ def _advice(main: _CountedReason, reasons: Sequence[_CountedReason], pod: Pod, r
     codes = {reason.kind.code for reason in reasons}
     values = _template_values(pod, main)
     is_device_shortage = main.kind.code == CauseCode.INSUFFICIENT_RESOURCE and "/" in main.text
+    if node := _only_node(pod):
+        template = main.kind.pinned_advice or main.kind.advice
+        if is_device_shortage:
+            template = "Ask an administrator whether {node} has {request} {rest} that can be freed"
+        return template.format(owner=records.store.workload_of(pod).full_name, node=node, **values)
     if is_device_shortage:
         # A request for a device cannot be lowered by a fraction, and nodes with devices are usually tainted.
         advice = f"Ask an administrator for a node with {values['request']} {values['rest']} free"
@@ -170,6 +180,11 @@ def _advice(main: _CountedReason, reasons: Sequence[_CountedReason], pod: Pod, r
         # Taints are checked first, so the message does not show whether the tainted nodes match the selector.
         advice += ". If a tainted node matches, the pod needs its toleration"
     return advice
+
+
+def _only_node(pod: Pod) -> str:
+    """Return the node of a DaemonSet's pod, or an empty string for any other pod."""
+    return pinned_node(pod) if is_daemon_set_pod(pod) else ""
 
 
 def _has_scheduled_replica(pod: Pod, records: Records) -> bool:

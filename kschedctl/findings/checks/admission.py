@@ -17,7 +17,7 @@ from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if
-from kschedctl.findings.recreation import with_recreation
+from kschedctl.findings.recreation import with_orphaning_deletion, with_recreation
 from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
@@ -319,6 +319,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet, cluster: Cl
     )
     if _are_immutable(objections):
         finding = with_recreation(finding, subjects, [objection.violations for objection in objections], cluster)
+        finding = with_orphaning_deletion(finding, subjects, release, cluster)
     origin = refusal.origin
     return replace(finding, diagnosis=(origin, *finding.evidence)) if origin else finding
 

@@ -268,8 +268,8 @@ def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Fi
             owners.add(owner)
     if owners:
         yield OPERATOR_OWNED.finding(
-            f"a fix belongs in {titles_of(sorted(owners))}, because its operator would undo other edits",
+            f"a change to the pods belongs in {titles_of(sorted(owners))}, or its operator would undo it",
             sorted(owners),
-            evidence=["If it is already corrected, delete the pending pods to have them recreated."],
+            evidence=["If that resource is already corrected, delete the pending pods to have them recreated."],
             weight=Weight.NOTE,
         )

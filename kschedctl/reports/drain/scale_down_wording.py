@@ -40,6 +40,7 @@ _REASONS: Final = {
     "spot-to-spot": "spot cannot replace spot, and a pod of {owner} fits on no other node{cause}",
 }
 """By code. The messages of the other blockers are whole clauses already."""
+_FITLESS_CODES: Final = ("no-other-node", "no-cheaper-node", "spot-to-spot")
 _STEPS: Final = {
     "disabled": "Change {field} of {subject}, if its nodes may be removed",
     "node-annotation": "Remove that annotation, if the node may be removed",
@@ -64,6 +65,8 @@ _TEMPLATE_STEPS: Final = ("pod-annotation", "local-storage", _ANTI_AFFINITY)
 def reason_text(blocker: ScaleDownReason) -> str:
     """Return the clause that follows "keeps n3 because"."""
     template = _REASONS.get(blocker.code)
+    if blocker.code in _FITLESS_CODES and blocker.next_step:  # The pod would fit, and only the autoscaler denies it.
+        template = "it treats a preference of {owner} as a rule{cause}"
     if template is None or ("{owner}" in template and not blocker.pods):
         return blocker.message
     first, *others = _owners(blocker)

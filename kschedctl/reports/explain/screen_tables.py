@@ -103,6 +103,9 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
     ]
     scored_pod = "a new pod" if _is_additional_pod(report) else "the pod"
 
+    is_stopped_earlier = any(entry.stage in ("apply", "create", "hold") for entry in report.blocked_workloads)
+    marked_node = "the node that it would get if it reached the scheduler" if is_stopped_earlier else "the chosen node"
+
     def score_row(node: NodeReport) -> Row:
         weighted_scores = [node.scores[plugin].weighted for plugin in scores]
         return Row([node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node)
@@ -112,5 +115,5 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
         LazyRows(nodes_by_score, score_row),
         row_noun="node",
         limits=_SCORE_ROW_LIMITS,
-        notes=[f"Scores for {scored_pod} by plugin (xN is its weight). * marks the chosen node."],
+        notes=[f"Scores for {scored_pod} by plugin (xN is its weight). * marks {marked_node}."],
     )

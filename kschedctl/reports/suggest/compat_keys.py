@@ -153,7 +153,8 @@ def _move_report(displacement: PodDisplacement) -> MoveReport:
 
 
 def _change_reports(steps: CandidateSteps, patch_target: PatchTarget, definitions: Definitions) -> list[ChangeReport]:
-    patches = {target: iter(patch_target.patches(steps, target) or ()) for target in patch_target.targets}
+    targets = patch_target.targets if patch_target.can_apply(steps) else ()
+    patches = {target: iter(patch_target.patches(steps, target) or ()) for target in targets}
     return [
         ChangeReport(
             kind=step.kind.value,

@@ -24,6 +24,7 @@ from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.own_nodes import own_nodes
+from kschedctl.whatif.unmet_demands import unmet_demands
 from kschedctl.workloads.controllers import is_recreated, is_static_pod
 
 
@@ -113,9 +114,11 @@ def no_other_node_reason(pending: Sequence[TrackedPod], node: str, api_state: Ap
     pod = first.record.pod if first.record else first.pod
     if any(uses_local_volume(task.pod, node, api_state) for task in pending):
         return KeepReason(KeepReasonCode.NO_CAPACITY, "Its pods use local volumes, which cannot move", names)
-    if others := own_nodes(pod, api_state.nodes, api_state.find).names - {node}:
+    own = own_nodes(pod, api_state.nodes, api_state.find)
+    if others := own.names - {node}:
         return KeepReason(KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, first.inspected, others)
-    text = f"No other node suits the selectors, tolerations and volumes of {first.workload.full_name}"
+    unmet = unmet_demands(own.demands, [other for other in api_state.nodes if other.name != node], "its")
+    text = f"It runs {first.workload.full_name}, and no other node {unmet}"
     return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
 
 

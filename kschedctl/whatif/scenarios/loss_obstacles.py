@@ -7,15 +7,17 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.own_nodes import own_nodes
+from kschedctl.whatif.own_nodes import is_in_service, own_nodes
 from kschedctl.whatif.room import current_rejections, lacking_room, sole_causes
 from kschedctl.whatif.scenarios.baseline import cause_of
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.unmet_demands import unmet_demands
 
 _CODES_BY_RULE: Final = {
     "pod affinity or anti-affinity": (
@@ -43,9 +45,16 @@ def loss_obstacle(pod: TrackedPod, trial: SimulationResult) -> LossObstacle:
         return LossObstacle(f"are no longer replaced, because of {reason.blocker.in_words}")
     if pod.record is not None and pod.outcome is Outcome.UNSCHEDULABLE:
         session = trial.session
-        nodes = own_nodes(pod.record.pod, trial.api_state.nodes, trial.api_state.find).in_service
-        if not nodes:
-            return LossObstacle("stay pending, because no other node suits their selectors, tolerations and volumes")
+        own = own_nodes(pod.record.pod, trial.api_state.nodes, trial.api_state.find)
+        if not (nodes := own.in_service):
+            # The nodes that the trial takes out of service are not "other" ones.
+            loaded = trial.api_state.loaded
+            others = [
+                node
+                for node in trial.api_state.nodes
+                if is_in_service(node) or not is_in_service(loaded.find(Node, node.name) or node)
+            ]
+            return LossObstacle(f"stay pending, because no other node {unmet_demands(own.demands, others, 'their')}")
         is_own = np.zeros_like(session.cluster.present.mask)
         is_own[[session.cluster.nodes.row_of[node.name] for node in nodes]] = True
         rejections = current_rejections(pod.record, session, is_own)

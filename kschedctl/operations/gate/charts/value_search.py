@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 from msgspec import Struct
@@ -23,6 +23,7 @@ from kschedctl.workloads import WorkloadKey
 
 _MAX_RENDERINGS: Final = 10
 """For one field."""
+_MAX_OWN_KEYS: Final = 3
 _MIN_SHARED_LETTERS: Final = 7
 """Enough for `replicas` and `replicaCount`, or `storageClassName` and `storageClass`."""
 _USUAL_KEYS: Final = {"storage": "size", "strategy": "updatestrategy"}
@@ -106,13 +107,45 @@ class ValueSearch:
             if field.is_made_in(objects):
                 result[field] = []
                 continue
-            for changes in islice(self._candidates(field, wanted[field.key]), _MAX_RENDERINGS):
+            candidates = chain(self._corrections(field, fields, earlier), self._candidates(field, wanted[field.key]))
+            for changes in islice(candidates, _MAX_RENDERINGS):
                 rendered = self._render([*earlier, *changes])
                 if rendered and field.key in rendered and all(each.is_made_in(rendered) for each in (*result, field)):
                     result[field], objects = changes, rendered
                     earlier += changes
                     break
         return result
+
+    def _corrections(
+        self, field: FieldChange, fields: Sequence[FieldChange], earlier: Sequence[ValueChange]
+    ) -> Iterator[list[ValueChange]]:
+        """Yield the changes of the user's own keys that have the old content, however many objects share them.
+
+        A wrong name is wrong everywhere. An amount may be right for other objects, so it may change only `fields`.
+        """
+        if field.old is None or field.new is None or isinstance(field.old, dict | list):
+            return
+        is_name = isinstance(field.old, str) and not field.old[:1].isdigit()
+        own_keys = (
+            key
+            for key in self._keys
+            if _as_text(value_of(self._values, key)) == _as_text(field.old) and self._user_values.origin_of(key)
+        )
+        by_name = sorted(own_keys, key=lambda key: not _is_named_like(key[-1], field.path[-1]))
+        for key in by_name[:_MAX_OWN_KEYS]:
+            changes = [ValueChange(key, field.new)]
+            if (is_name and _is_named_like(key[-1], field.path[-1])) or self._changes_only(fields, earlier, changes):
+                yield changes
+
+    def _changes_only(
+        self, fields: Sequence[FieldChange], earlier: Sequence[ValueChange], changes: Sequence[ValueChange]
+    ) -> bool:
+        before, after = self._render(earlier), self._render([*earlier, *changes])
+        if not (before and after) or before.keys() != after.keys():
+            return False
+        allowed = {(field.key, field.path) for field in fields}
+        differences = (each for key in before for each in field_changes(key, before[key], after[key]))
+        return all((each.key, each.path) in allowed for each in differences)
 
     def _candidates(self, field: FieldChange, wanted: Object) -> Iterator[list[ValueChange]]:
         """Yield the likeliest first: a key that has the old content, is named like the field, and suits its object."""

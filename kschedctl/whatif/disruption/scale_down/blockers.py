@@ -98,7 +98,10 @@ class ScaleDownBlocker(Struct, frozen=True):
     @property
     def message(self) -> str:
         """The reason in words, without the pods."""
-        blocker_text = _MESSAGE_TEMPLATES[self.code].format(
+        template = _MESSAGE_TEMPLATES[self.code]
+        if self.is_preference and self.code is not BlockerCode.SEVERAL_NEW_NODES:
+            template = "Runs a pod whose preference counts as a rule{cause}"
+        blocker_text = template.format(
             subject=self.title or self.subject,
             cause=self.subject and f": {self.subject}",
             origin=self.subject and f" that {self.subject} adds",
