@@ -153,11 +153,12 @@ class FixVerifier:
         session = self._simulator.session  # This session's admission sees the objects that the candidate created.
         existing_record = self.session.find(pod.namespace, pod.name)
         is_unedited_pending_pod = existing_record is not None and existing_record.pod.source is pod
+        submitted = as_submitted(_with_owner_uids(pod))
         if is_unedited_pending_pod:
             # The pod is not created again, so the controllers that intercept new pods do not see it.
-            admitted = session.add_candidate(_with_owner_uids(pod))
+            admitted = session.add_candidate(submitted)
             return admitted if isinstance(admitted, PodRecord) else None
-        (created,) = NewPods(session).enter([as_submitted(_with_owner_uids(pod))])
+        (created,) = NewPods(session).enter([submitted])
         return created if isinstance(created, PodRecord) else None
 
     def _adds_unknown_mutation(self, edited_pod: AdmittedPod) -> bool:

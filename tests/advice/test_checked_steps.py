@@ -29,24 +29,28 @@ def owned_pod(name, spec, kind, owner, **status):
     return pod
 
 
-def replica_set(template_fields, pod_fields, *node_names):
-    """Return a ReplicaSet with a pod on each node, and a pending one. Admission has given them `pod_fields`."""
+def deployment_with_pods(template_fields, pod_fields, *node_names):
+    """Return a Deployment with a pod on each node, and a pending one. Admission has given them `pod_fields`."""
     workload = m.workload("ReplicaSet", "web", m.pod_spec(100, **template_fields), replicas=len(node_names) + 1)
     workload["spec"]["template"]["metadata"]["labels"][HASH] = "abc"
+    deployment = m.deployment("web", len(node_names) + 1, m.pod_spec(100, **template_fields))
+    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "controller": True}
+    workload["metadata"]["ownerReferences"] = [owner]
     spec = m.pod_spec(100, **pod_fields)
     running = [owned_pod(f"web-{name}", spec | {"nodeName": name}, "ReplicaSet", "web") for name in node_names]
-    return [workload, *running, owned_pod("web-new", spec, "ReplicaSet", "web", phase="Pending")]
+    return [deployment, workload, *running, owned_pod("web-new", spec, "ReplicaSet", "web", phase="Pending")]
 
 
 def test_spread_constraint_with_label_keys_can_be_edited():
     stored = {"topologySpreadConstraints": [SPREAD | {"labelSelector": MERGED_SELECTOR}]}
-    workload = replica_set({"topologySpreadConstraints": [SPREAD]}, stored, "a1")
+    workload = deployment_with_pods({"topologySpreadConstraints": [SPREAD]}, stored, "a1")
     cluster = [m.node("a1"), m.node("t1", tainted=True), *workload]
 
     fixes = cli.ask_json("explain pod/web-new -n shop --suggest", cluster).report["fixes"]
 
     paths = [operation["path"] for fix in fixes for change in fix["changes"] for operation in change["patch"]]
     assert "/spec/template/spec/topologySpreadConstraints/0/nodeTaintsPolicy" in paths
+    assert "new-node" in [fix["steps"][0]["kind"] for fix in fixes]
 
 
 def test_hash_of_one_pod_never_gets_into_a_template():
@@ -62,13 +66,13 @@ def test_candidate_without_a_patch_is_still_reported():
     cluster = [
         m.node("a1"),
         m.node("t1", tainted=True),
-        *replica_set({}, {"topologySpreadConstraints": [SPREAD]}, "a1"),
+        *deployment_with_pods({}, {"topologySpreadConstraints": [SPREAD]}, "a1"),
     ]
 
-    fixes = cli.ask_json("explain pod/web-new -n shop --suggest", cluster).report["fixes"]
+    suggestions = cli.ask_json("explain pod/web-new -n shop --suggest", cluster).report["suggestions"]
 
-    unwritten = next(fix for fix in fixes if not fix["changes"])
-    assert (unwritten["steps"][0]["kind"], unwritten["proof"]) == ("spread-relax", "one-pod")
+    (unwritten,) = [suggestion for suggestion in suggestions if suggestion["changes"][0]["kind"] == "spread-relax"]
+    assert (unwritten["onePodOnly"], unwritten["commands"], unwritten["changes"][0]["edits"]) == (True, [], [])
 
 
 @pytest.mark.parametrize(
