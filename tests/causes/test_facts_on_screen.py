@@ -36,7 +36,7 @@ def test_unexplained_refusal_of_the_autoscaler_is_quoted(groups):
 
 def test_pending_pod_of_an_operator_points_to_its_resource():
     text = screen("explain", [m.node("a1"), owned("vault-a", m.pod_spec(9000), "Store", "vault")])
-    assert "a fix belongs in Store shop/vault" in text
+    assert "a change to the pods belongs in Store shop/vault" in text
     assert "delete the pending pods" in text
 
 
