@@ -30,6 +30,7 @@ _KNOWN_CONTROLLERS: Final = frozenset(
         "GateOwners",
         "HorizontalAutoscaler",
         "KueueController",
+        "NodeAgentController",
         "NodeReadinessController",
         "PersistentVolumeController",
         "ReleaseController",
