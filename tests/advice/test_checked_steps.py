@@ -8,9 +8,9 @@ import pytest
 from kschedctl.advice.template_patches import translate_patches
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.unmet_demands import unmet_demands
+from tests.support import agent_clusters as a
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support import node_agents as a
 from tests.support import recorded_states as s
 from tests.support.cases import parsed
 

@@ -12,11 +12,11 @@ from kschedctl.causes.diagnosis import registry
 from kschedctl.causes.headline import HEADLINE_CODES, cause_from_offers
 from tests.gallery import causes as g
 from tests.gallery.clusters import A1, B1, ask, autoscaled
+from tests.support import agent_clusters as a
 from tests.support import chains
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import missing_providers as p
-from tests.support import node_agents as a
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter
 from tests.support.cases import Case, cron_job, job, labeled, patched, web

@@ -5,9 +5,9 @@ import pytest
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode
+from tests.support import agent_clusters as a
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support import node_agents as a
 from tests.support.autoscaled_nodes import AUTOSCALERS, cluster_autoscaler, karpenter
 from tests.support.cases import Case, parsed, with_fix
 

@@ -2,9 +2,9 @@
 
 from contextlib import contextmanager
 
+from tests.support import agent_clusters as a
 from tests.support import manifests as m
 from tests.support import missing_providers as p
-from tests.support import node_agents as a
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import cluster_autoscaler
 from tests.support.cases import Case, annotated, container, labeled, patched, web, with_last
