@@ -21,8 +21,9 @@ _NEEDS: Final = {Lack.CAPACITY: "capacity", Lack.QUOTA: "quota", Lack.VOLUME: "v
 
 
 def late_wait(wait: LateWait, others: Sequence[LateWait] = ()) -> Finding:
-    """Return the unknown for a wait. `others` are as late, but in other workloads or trials."""
-    check = replace(TIME_DECIDES, former_id="quota-backoff") if wait.lack is Lack.QUOTA else TIME_DECIDES
+    """Return the unknown for a wait. `others` are late too, and may include it."""
+    was_quota_backoff = wait.lack is Lack.QUOTA and wait.is_for_own_pods and wait.limit is Deadline.PROGRESS
+    check = replace(TIME_DECIDES, former_id="quota-backoff") if was_quota_backoff else TIME_DECIDES
     workloads = sorted({other.workload for other in others} - {wait.workload})
     also = f"Pods of {titles_of(workloads)} may also wait too long." if workloads else ""
     holder = wait.holder
@@ -54,14 +55,14 @@ def slow_outcome(problem: str) -> Finding:
     """Return the unknown for a result that is worse if pods leave slowly."""
     return TIME_DECIDES.finding(
         "it depends on how soon old pods are gone",
-        evidence=[as_sentence(f"If new pods start while old ones remain, {problem}")],
+        evidence=[as_sentence(f"If they stay for some or all of their time, the result is worse: {problem}")],
         next_step=SLOW_POD_STEP,
     )
 
 
 def _objects(wait: LateWait) -> list[WorkloadKey]:
     keys = [wait.holder.key, wait.pod] if wait.holder else [wait.pod]
-    return [WorkloadKey("Pod", *key) for key in keys]
+    return [WorkloadKey("Pod", *key) for key in dict.fromkeys(keys)]
 
 
 def _pod_in_words(wait: LateWait) -> str:
@@ -73,7 +74,8 @@ def _message(wait: LateWait) -> str:
     if wait.limit is Deadline.HELM or wait.holder is None:
         return f"{wait.workload.in_words} may take {time}, but Helm waits only {_exact(wait.deadline)}"
     event = f"after {wait.trial.title}, " if wait.trial else ""
-    return f"{event}{_pod_in_words(wait)} may wait {time} for pod {'/'.join(wait.holder.key)} to terminate"
+    holder = "that pod" if wait.holder.key == wait.pod else f"pod {'/'.join(wait.holder.key)}"
+    return f"{event}{_pod_in_words(wait)} may wait {time} for {holder} to terminate"
 
 
 def _evidence(wait: LateWait) -> list[str]:

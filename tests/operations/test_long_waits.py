@@ -116,6 +116,15 @@ def test_whole_grace_period_turns_no_failure_into_a_pass():
     assert on_two_nodes("gate", cluster, [in_wave(*entry) for entry in enumerate(release)])["verdict"] != "yes"
 
 
+@pytest.mark.parametrize(("small_count", "expected"), [(1, "doubt"), (0, "yes")])
+def test_early_exit_lets_a_small_pod_take_the_place_of_a_large_one(small_count, expected):
+    old = [*live(sized("big", 2000, 500), ["a1"]), *live(sized("half", 1000, 120), ["b1"])]
+    release = [sized("big", 2000, 500, replicas=0), sized("half", 1000, 120, replicas=0)]
+    release += [sized("small", 1000, replicas=small_count), sized("large", 2000)]
+
+    assert outcome(on_two_nodes("gate", [*old, *live(sized("fixed", 1000), ["b1"])], release)) == expected
+
+
 # A change, and the cluster without it
 
 IN_PLACE_WORKERS = live(worker(6, strategy=IN_PLACE), hosts(6))
@@ -216,6 +225,13 @@ def test_spare_capacity_is_judged_once_the_old_pods_are_gone():
     assert (
         outcome(ask("gate --survive nodes=1", [*WEB, *pods_deleted(workers(3, replicas=0), -300)], [web(6)])) == "yes"
     )
+
+
+@pytest.mark.parametrize(("minutes_left", "expected"), [(300, "doubt"), (5, "yes")])
+def test_gate_without_a_change_is_about_the_present(minutes_left, expected):
+    cluster = [*WEB, *pods_deleted(workers(6, replicas=0), -minutes_left)]
+
+    assert outcome(ask("gate --survive nodes=1", cluster)) == expected
 
 
 # Acceptance and advice
