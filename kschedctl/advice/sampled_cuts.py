@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
+from math import inf
 from typing import Final, NamedTuple
 
 from kschedctl.advice.definitions import Definitions, change_target
 from kschedctl.causes.steps.step import ChangeStep, changes_of
+from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import MEMORY
@@ -19,8 +21,8 @@ from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, w
 from kschedctl.whatif.changes.patching import patched_object
 from kschedctl.whatif.usage import (
     WHOLE_POD,
-    SampledPod,
     input_store,
+    limit_of,
     pod_or_template,
     request_of,
     resources_by_container,
@@ -33,15 +35,23 @@ MAX_USAGE_NOTES: Final = 3
 
 
 class SampledCut(NamedTuple):
-    """A lowered request.
+    """A lowered request, or a memory limit that is lowered below the sample.
 
     Attributes:
         sentence: States the highest sample.
-        is_disruptive: Whether pods would newly exceed their memory request, and so be the first to be evicted.
+        is_disruptive: Whether pods would newly exceed their memory request or limit.
     """
 
     sentence: str
     is_disruptive: bool
+
+
+class _Running(NamedTuple):
+    """One container of a sampled pod."""
+
+    usage: int
+    time: int
+    resources: ResourceRequirements | None
 
 
 def cuts_below_usage(earlier: Iterable[ChangeStep], changes: Sequence[Change], definitions: Definitions) -> bool:
@@ -99,25 +109,41 @@ def cuts_between(session: Session, old: TopLevel, new: TopLevel) -> Iterator[Sam
         return
     workload = input_store(session).workload_of(new) if isinstance(new, Pod) else user_facing_key(new)
     pods = sampled_pods(session, workload, template.metadata.labels)
-    for container, resource in product(new_resources, SAMPLED_RESOURCES):
-        request = request_of(new_resources[container], resource)
+    for (container, resources), resource in product(new_resources.items(), SAMPLED_RESOURCES):
         running = [
-            (usage, sample.time, request_of(resources_by_container(pod.spec).get(container), resource) or 0)
-            for pod, sample in pods
-            if (usage := SampledPod(pod, sample).uses(container, resource)) is not None
+            _Running(usage, entry.sample.time, resources_by_container(entry.pod.spec).get(container))
+            for entry in pods
+            if (usage := entry.uses(container, resource)) is not None
         ]
-        if request is None or not running:
-            continue
-        old_request = request_of(old_resources.get(container), resource)
-        running_request = max(amount for _, _, amount in running)
-        if request >= (running_request if old_request is None else old_request):  # admission may have set it
-            continue
-        usage, time, _ = max(running)
-        subject = f"{workload.full_name} uses"
-        if container != WHOLE_POD and len(new_resources) > 1:
-            subject = f"Container {container} of {subject}"
-        amount = f"{format_distinct_amounts(resource, (usage, request))[0]} {resource}"
-        sentence = f"{subject} {'up to ' if running[1:] else ''}{amount} ({sampled_at(time)})"
-        if is_disruptive := resource == MEMORY and request < min(usage, running_request):
-            sentence += ", so it would be evicted first under memory pressure"
-        yield SampledCut(f"{sentence}.", is_disruptive)
+        is_named = container != WHOLE_POD and len(new_resources) > 1
+        subject = f"Container {container} of {workload.full_name}" if is_named else workload.full_name
+        if running and (cut := _cut(subject, resource, old_resources.get(container), resources, running)):
+            yield cut
+
+
+def _cut(
+    subject: str,
+    resource: str,
+    old: ResourceRequirements | None,
+    new: ResourceRequirements,
+    running: Sequence[_Running],
+) -> SampledCut | None:
+    """Compare one container's resource, before and after a step, with its `running` copies."""
+    usage, time = max((each.usage, each.time) for each in running)
+    running_request = max(request_of(each.resources, resource) or 0 for each in running)
+    running_limit = max(limit_of(each.resources, resource) or inf for each in running)
+    request, old_request = request_of(new, resource), request_of(old, resource)
+    limit = limit_of(new, resource) or inf
+    # Admission may have given the running pods a request that their template lacks.
+    lowers_request = request is not None and request < (running_request if old_request is None else old_request)
+    if resource == MEMORY and limit < min(usage, running_limit, limit_of(old, resource) or inf):
+        risk = ", so it may be OOM-killed"
+    elif not lowers_request:
+        return None
+    elif resource == MEMORY and (request or 0) < min(usage, running_request):
+        risk = ", so it would be evicted first under memory pressure"
+    else:
+        risk = ""
+    amount, _ = format_distinct_amounts(resource, (usage, request or 0))
+    sentence = f"{subject} uses {'up to ' if running[1:] else ''}{amount} {resource} ({sampled_at(time)}){risk}."
+    return SampledCut(sentence, is_disruptive=bool(risk))

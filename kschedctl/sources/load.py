@@ -14,6 +14,7 @@ from kschedctl.errors import Place
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources.completeness import CLUSTER_FIELD_UNKNOWN, proven_priority_classes
@@ -160,6 +161,9 @@ def load(
         observer.note(f"skipped {skipped_count} {kind} ({api_version}){_skip_reason(api_version, kind)}")
     for description, skipped_count in (+collector.ignored).items():
         observer.note(f"skipped {skipped_count} {description}")
+    usage = collector.usage.samples()
+    if usage and Pod in map(type, collector.objects) and not any(usage.matched(collector.objects)):
+        observer.warning("ignored all PodMetrics: none is of a pod that runs in the input; export both together")
     return LoadedObjects(
         collector.objects,
         collector.skipped,
@@ -172,7 +176,7 @@ def load(
         tuple(collector.documents),
         loader.full_objects(),
         tuple(collector.handwritten),
-        collector.usage.samples(),
+        usage,
     )
 
 

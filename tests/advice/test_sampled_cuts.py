@@ -61,6 +61,8 @@ def test_alternative_shows_its_sample_on_the_screen():
         ({"memory": 4096}, {"memory": 1000}, 3000, [True]),
         ({"memory": 100}, {"memory": 200}, 3000, []),
         ({}, {"cpu": 50}, 3000, [False]),
+        ({"limit": 4096}, {"limit": 2048}, 3000, [True]),
+        ({"limit": 4096}, {"limit": 3000}, 3000, []),
     ],
 )
 def test_only_memory_below_both_the_sample_and_the_running_request_is_disruptive(old, new, usage, expected):

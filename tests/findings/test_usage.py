@@ -63,6 +63,12 @@ def test_each_replica_takes_its_own_sample_along(node, expected):
     assert names(doubts(f"drain {node}", [*nodes, web, *pods, *samples, *app("db", "c1", 2000)])) == expected
 
 
+def test_upgrade_follows_pods_to_the_new_nodes():
+    cluster = [*NODES, *u.using(u.app("indexer", ["a1", "b1"]), main=(10, 7500))]
+
+    assert [entry[1] for entry in names(doubts("drain general --replace", cluster))] == ["indexer"]
+
+
 def test_resized_pods_keep_their_usage_in_a_plan():
     cluster = [*NODES, *app("moved", "a1", 4000, 4096), *app("resident", "b1", 4000, 4096)]
     release = [u.deployment(name, 1, u.container(memory=512)) for name in ("moved", "resident")]
@@ -71,13 +77,14 @@ def test_resized_pods_keep_their_usage_in_a_plan():
     assert doubts("plan --shrink", cluster, release)
 
 
-@pytest.mark.parametrize(("usage", "plans"), [(2500, ["bare minimum"]), (3900, ["recommended plan", "bare minimum"])])
-def test_doubt_says_which_of_two_plans_it_is_about(usage, plans):
+@pytest.mark.parametrize(("usage", "verdicts"), [(2500, ["unknown", "yes"]), (3900, ["unknown", "unknown"])])
+def test_smallest_and_recommended_plan_each_have_their_own_doubt(usage, verdicts):
     cluster = [*NODES, u.node("c1"), *u.using(u.app("indexer", ["a1", "b1", "c1"]), main=(10, usage))]
 
-    assert [each["reason"].partition(",")[0] for each in doubts("plan --shrink", cluster)] == [
-        f"with the {plan}" for plan in plans
-    ]
+    report = cli.ask_json("plan --shrink --allow-caveat kind-absent", cluster).report
+
+    assert [report["verdict"], report["safePlan"]["verdict"]] == verdicts
+    assert MEMORY in [caveat["code"] for caveat in report["safePlan"]["findings"]]
 
 
 @pytest.mark.parametrize("command", ["check", "capacity", "simulate --fail-domain kubernetes.io/hostname=a1"])
@@ -115,6 +122,13 @@ def limit_doubts(cluster, *release, command="simulate"):
 )
 def test_only_a_lowered_or_added_limit_counts(command, old, new, is_doubt):
     assert limit_doubts(api(old), u.deployment("api", 2, limited(new)), command=command) == [["api"]] * is_doubt
+
+
+@pytest.mark.parametrize("option", ["--base base.json", "--only-new"])
+def test_comparison_with_the_cluster_before_keeps_the_doubt(option):
+    old, new = ([u.deployment("api", 2, limited(limit))] for limit in (1024, 512))
+
+    assert names(doubts(f"gate {option}", api(), new, LIMIT, base=old)) == [["api"]]
 
 
 def test_limit_that_admission_adds_counts():

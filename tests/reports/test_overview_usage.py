@@ -24,6 +24,6 @@ def test_table_has_the_shares_and_the_time_within_80_columns(monkeypatch):
 
     result = cli.ask("capacity --no-fixes", CLUSTER)
 
-    assert "2 26% 10% 21% 14%" in result.text
+    assert "2 26%/10% 21%/14%" in result.text
     assert u.SAMPLED in result.text
     assert max(map(len, result.stdout.splitlines())) <= 80

@@ -111,6 +111,13 @@ def test_latest_sample_wins_in_any_order():
     assert amounts(write_list("new.json", [SAMPLE]), "snapshot.json") == [MEMORY]
 
 
+@pytest.mark.parametrize(("pod", "warns"), [(POD, False), (m.pod("elsewhere", {}), True)])
+def test_samples_of_another_cluster_get_a_warning(pod, warns):
+    result = cli.ask("simulate", [*CLUSTER, u.pod_metrics(pod, ledger=(1, 1))])
+
+    assert ("PodMetrics" in result.stderr) is warns
+
+
 def test_sample_does_not_date_the_input():
     recent = deepcopy(SAMPLE)
     recent["metadata"]["creationTimestamp"] = recent["timestamp"] = "2026-12-01T00:00:00Z"

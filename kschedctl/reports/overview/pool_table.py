@@ -40,10 +40,9 @@ def pool_table(report: CapacityOverview) -> Table:
     accelerators = [name for pool in pools for name in pool.resources if names_accelerator(name)]
     for resource in dict.fromkeys([*MAIN_RESOURCES, *fullest, *accelerators]):
         long_title = f"{'CPU' if resource == 'cpu' else resource_title(resource)} requested"
-        table.add(Column(column_title(resource), CellKind.NUMBER, long_title), partial(_share, resource))
         if resource in MAIN_RESOURCES and any(pool.usage for pool in pools):
-            long_title = long_title.replace("requested", "used")
-            table.add(Column("used", CellKind.NUMBER, long_title), partial(_used_share, resource))
+            long_title += "/used"
+        table.add(Column(column_title(resource), CellKind.NUMBER, long_title), partial(_share, resource))
     if any(pool.node_loss for pool in pools):  # reports of earlier releases have neither column
         title = "room now" if any(pool.can_add_nodes for pool in pools) else "usable room"
         table.add(Column(title), partial(_room, report))
@@ -61,20 +60,18 @@ def _limit(pool: PoolOverview) -> TonedCell:
 def _share(resource: str, pool: PoolOverview) -> TonedCell | str:
     if (load := pool.resources.get(resource)) is None:
         return ""
-    return TonedCell(f"{load.share:.0%}", Tone.MIXED if load.share >= HIGH_SHARE else Tone.PLAIN)
-
-
-def _used_share(resource: str, pool: PoolOverview) -> str:
-    load = pool.resources.get(resource)
-    return f"{pool.usage.used[resource] / load.allocatable:.0%}" if pool.usage and load and load.allocatable else "-"
+    text = f"{load.share:.0%}"
+    if pool.usage and resource in pool.usage.used and load.allocatable:  # two more columns would cut the pools' names
+        text += f"/{pool.usage.used[resource] / load.allocatable:.0%}"
+    return TonedCell(text, Tone.MIXED if load.share >= HIGH_SHARE else Tone.PLAIN)
 
 
 def _usage_notes(pools: Sequence[PoolOverview]) -> Iterator[str]:
     if usages := [pool.usage for pool in pools if pool.usage]:
         time = min(int(epoch_seconds(usage.sampled_at) or 0) for usage in usages)
-        yield f"Usage was {sampled_at(time)}, and shows no peaks."
+        yield f"Pairs are requested/used ({sampled_at(time)}). Peaks may be higher."
         if count := sum(usage.unsampled_pods for usage in usages):
-            yield f"It counts {plural(count, 'pod')} without a sample at {'its' if count == 1 else 'their'} requests."
+            yield f"Usage counts {plural(count, 'pod')} without a sample at {'its' if count == 1 else 'their'} requests."
 
 
 def _room(report: CapacityOverview, pool: PoolOverview) -> TonedCell:
