@@ -79,6 +79,7 @@ class Remark(Struct, frozen=True):
         hint_parts: The parts of `hint`, if one of them asks for a new node.
         hint_comes_first: Whether `hint` precedes the fixes that leave `settings` as they are.
         alternative: Advice to show beside a fix that does not repair the cause.
+        is_measured: Whether it states sampled usage. It then precedes the facts that only add up requests.
     """
 
     code: str
@@ -94,6 +95,7 @@ class Remark(Struct, frozen=True):
     hint_parts: tuple[HintPart, ...] = ()
     hint_comes_first: bool = False
     alternative: str = ""
+    is_measured: bool = False
 
 
 def last_remark_with_hint(remarks: Sequence[Remark]) -> Remark | None:

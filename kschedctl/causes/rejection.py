@@ -153,7 +153,10 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if lead and not lead.stated_change:  # The headline has the change already.
             yield lead
         blames_one_field = self._has_changed_setting or (lead is not None and lead.code in _COMPARISON_CODES)
-        for remark in (*self.details(), *self.remarks):
+        remarks = [*self.details(), *self.remarks]
+        if measured := [remark for remark in self.remarks if remark.is_measured]:
+            remarks.sort(key=lambda remark: remark not in (*self.origin.remarks, *measured))
+        for remark in remarks:
             if remark is not lead:
                 is_aside = remark.is_aside or (blames_one_field and remark in self.surroundings and not remark.hint)
                 yield replace(remark, text=remark.text or remark.reason, is_aside=is_aside)

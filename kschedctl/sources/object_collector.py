@@ -24,7 +24,6 @@ from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
-from kschedctl.objects.usage import METRICS_VERSIONS
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.generated_secrets import secret_generator
@@ -44,7 +43,7 @@ from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_fro
 from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, UNTYPED_ITEMS_HINT, is_misplaced, missing_kind_hint
 from kschedctl.sources.object_names import NAMED_TYPES
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
-from kschedctl.sources.pod_metrics import POD_METRICS_TYPES
+from kschedctl.sources.pod_metrics import POD_METRICS_TYPES, is_listed_pod_metrics
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.quantities import quantity_message
@@ -103,15 +102,12 @@ class ObjectCollector(CollectedObjects):
         """Decode an item of a cluster's List ahead of `add_data` or `add_json`, or return it unchanged."""
         if self.check_fields:
             return raw_object
-        obj = item_from_json(raw_object, None) if raw_object.__class__ is msgspec.Raw else item_from_data(raw_object)
-        if obj is not None:
-            return self._finalize_object(obj, raw_object)
-        if isinstance(raw_object, dict) and raw_object.get("kind") == "PodMetrics":
+        if is_listed_pod_metrics(raw_object):
             with suppress(SchemaMismatchError):  # it is reported later, with its place
-                if raw_object.get("apiVersion") in METRICS_VERSIONS:
-                    self.usage.add(raw_object)
-                    return _SAMPLE
-        return raw_object
+                self.usage.add(raw_object)
+                return _SAMPLE
+        obj = item_from_json(raw_object, None) if raw_object.__class__ is msgspec.Raw else item_from_data(raw_object)
+        return raw_object if obj is None else self._finalize_object(obj, raw_object)
 
     def _finalize_object(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
         if obj.__class__ is not Pod:
@@ -169,7 +165,8 @@ class ObjectCollector(CollectedObjects):
             release_pages(json_text.buffer, json_text.start, json_text.end)
         for i, raw_json in enumerate(items):
             if isinstance(raw_json, TopLevel):
-                self.add_object(raw_json, (*object_path, "items", i))
+                if raw_json is not _SAMPLE:
+                    self.add_object(raw_json, (*object_path, "items", i))
                 continue
             read_offset += len(raw_json)
             obj = None if self.check_fields else item_from_json(raw_json, implied_type)

@@ -30,6 +30,7 @@ from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError,
 POD_METRICS_TYPES: Final = frozenset((version, "PodMetrics") for version in METRICS_VERSIONS)
 
 _Source = Mapping[str, Any] | msgspec.Raw | memoryview
+_KUBECTL_START: Final = re.compile(rb'\{\s*"apiVersion": ?"metrics\.k8s\.io/v1(?:beta1)?",\s*"containers"')
 _PLAIN_QUANTITY: Final = re.compile(r"([0-9]{1,18})(n|u|m|Ki|Mi|Gi|)")
 _NANOS_BY_SUFFIX: Final = {"n": 1, "u": 10**3, "m": 10**6, "": 10**9}
 _NANOS_BY_SUFFIX.update({"Ki": 2**10 * 10**9, "Mi": 2**20 * 10**9, "Gi": 2**30 * 10**9})
@@ -119,6 +120,13 @@ class SampleCollector(Struct):
             return entry
         containers = tuple(usage for usage in sample.containers if int(starts.get(usage.name, 0)) <= sample.time)
         return namespace, name, PodUsage(sample.time, containers)
+
+
+def is_listed_pod_metrics(item: Any) -> bool:
+    """Recognize a PodMetrics in kubectl's List without decoding it. One in another layout is recognized later."""
+    if item.__class__ is msgspec.Raw:
+        return _KUBECTL_START.match(item) is not None
+    return isinstance(item, dict) and item.get("kind") == "PodMetrics" and item.get("apiVersion") in METRICS_VERSIONS
 
 
 def _decoded(source: _Source) -> PodMetrics:

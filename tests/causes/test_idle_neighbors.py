@@ -64,6 +64,14 @@ def test_node_that_rejects_the_pod_anyway_does_not_count():
     assert named(NODE, tainted, *pods) == []
 
 
+def test_one_idle_neighbor_beats_a_closer_node_with_several_and_leads_the_evidence():
+    small = [obj for name in ("ledger", "ledger-2", "ledger-3") for obj in neighbor(name, (1200, 128), (700, 64))]
+    cluster = [NODE, u.node("b1"), *small, *neighbor("render", (3900, 128), (10, 64), "b1")]
+
+    assert named(*cluster) == ["render"]
+    assert u.SAMPLED in cause(*cluster)["evidence"][0]
+
+
 def test_container_without_a_sample_is_not_idle():
     pods = u.app("render", ["a1"], u.container(cpu=100), u.container("crashed", cpu=3000))
 

@@ -2,6 +2,7 @@
 
 import json
 from copy import deepcopy
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -52,7 +53,7 @@ FORMS = {
 }
 
 
-@pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
+@pytest.mark.parametrize("dump", [json.dumps, partial(json.dumps, indent=4, sort_keys=True), yaml.safe_dump])
 @pytest.mark.parametrize("form", FORMS)
 def test_every_form_is_read_before_or_after_the_pods(form, dump):
     Path("metrics").write_text(dump(FORMS[form]))

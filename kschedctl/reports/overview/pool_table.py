@@ -71,7 +71,8 @@ def _usage_notes(pools: Sequence[PoolOverview]) -> Iterator[str]:
         time = min(int(epoch_seconds(usage.sampled_at) or 0) for usage in usages)
         yield f"Pairs are requested/used ({sampled_at(time)}). Peaks may be higher."
         if count := sum(usage.unsampled_pods for usage in usages):
-            yield f"Usage counts {plural(count, 'pod')} without a sample at {'its' if count == 1 else 'their'} requests."
+            whose = "its" if count == 1 else "their"
+            yield f"Usage counts {plural(count, 'pod')} without a sample at {whose} requests."
 
 
 def _room(report: CapacityOverview, pool: PoolOverview) -> TonedCell:
