@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import key_of_named
 from kschedctl.objects.phrases import as_sentence, plural
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction
@@ -225,11 +226,24 @@ def _steps(report: NodePlan) -> Iterator[NextStep]:
         yield NextStep.untested("Plan without the pods that are already pending, with --ignore-pending")
 
 
-def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:
+def _catalog_advice(report: NodePlan, unplaceable_groups: Sequence[PendingGroup]) -> str:
     needs_volume_zone = any(
         reason_group.cause.code == CauseCode.VOLUME_TOPOLOGY
         for pending_group in unplaceable_groups
         for reason_group in pending_group.reasons
     )
     advice_ending = ", in a zone that can reach their volumes" if needs_volume_zone else ""
-    return f"Add a node type that suits these pods to {report.catalogue or 'the cluster'}{advice_ending}"
+    return (
+        f"Add a node type that suits these pods to {report.catalogue or 'the cluster'}{advice_ending}"
+        f"{_least_size(unplaceable_groups)}"
+    )
+
+
+def _least_size(unplaceable_groups: Iterable[PendingGroup]) -> str:
+    """Return a further sentence with the largest requests that exceed the size of the pods' nodes, if any do."""
+    needs: dict[str, int] = {}
+    for reason in (reason for group in unplaceable_groups for reason in group.reasons):
+        if reason.too_large and reason.needs and reason.cause.key:
+            needs[reason.cause.key] = max(reason.needs, needs.get(reason.cause.key, 0))
+    amounts = [f"{format_resource_amount(resource, amount)} {resource}" for resource, amount in needs.items()]
+    return f". It needs {' and '.join(amounts)} in addition to its DaemonSet pods" if amounts else ""
