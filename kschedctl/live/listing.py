@@ -226,6 +226,7 @@ class _Lister:
         except SchemaMismatchError as error:
             self._listing.notes.append(malformed_note(raw_object, self._kind, error))
             return None
+        obj = with_managed_fields(obj, {"apiVersion": self._api_version, **raw_object})
         return reduce_object(
             replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
         )

@@ -77,12 +77,16 @@ class FieldOwnership(KubeObject, frozen=True):
         server_side: Whether that tool last used a server-side apply.
         others: For each manager that the tool can conflict with, the digests of its fields and of their values.
         variables: The sources that a write can clash with, by the digest of their container and name.
+        unapplied: The digests of the fields that the last-applied configuration lacks. None if it is not known.
+        foreign: The digests of the fields that the tool does not own alone, by who does. None if that is not known.
     """
 
     manager: str = ""
     server_side: bool = False
     others: dict[str, dict[str, str]] = {}
     variables: dict[str, VariableSource] = {}
+    unapplied: tuple[str, ...] | None = None
+    foreign: dict[str, tuple[str, ...]] | None = None
 
 
 class ObjectMeta(KubeObject, frozen=True):

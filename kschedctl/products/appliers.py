@@ -39,11 +39,13 @@ class Applier(ProductFact, frozen=True, kw_only=True):
         name: Its name in reports.
         manager: Its name in `metadata.managedFields`.
         client_side_manager: Its name there after a client-side apply, if that is another one.
+        creation_manager: Its name there after it has created an object without applying it, if that is another one.
         markers: The labels and annotations that show that it applies an object.
         is_server_side: How it applies if nothing else shows that. None if both kinds of apply are common.
         force_flag: The flag without which it does not overwrite another manager's fields. Empty if it always does.
         adopted_managers: How the names of the managers start whose fields its server-side apply takes over.
         reads_last_applied: Whether its client-side apply takes the previous manifest from kubectl's annotation.
+        stores_manifest: Whether it takes that from a Helm release instead, and patches a custom resource two-way.
         drops_unknown_fields: Whether it removes the unknown fields of built-in kinds before it applies them.
         validates_fields: Whether its client-side apply rejects unknown fields by default.
         refuses_repeated_keys: Whether it reads manifests with Kustomize, which refuses a repeated YAML key.
@@ -54,16 +56,24 @@ class Applier(ProductFact, frozen=True, kw_only=True):
     name: str
     manager: str
     client_side_manager: str = ""
+    creation_manager: str = ""
     markers: tuple[str, ...] = ()
     is_server_side: bool | None = None
     force_flag: str = ""
     adopted_managers: tuple[str, ...] = ()
     reads_last_applied: bool = False
+    stores_manifest: bool = False
     drops_unknown_fields: bool = False
     validates_fields: bool = False
     refuses_repeated_keys: bool = False
     recreation_annotation: str = ""
     setting: ApplySetting | None = None
+
+
+class PruningMark(ProductFact, frozen=True, kw_only=True):
+    """A label by which a tool that applies with kubectl finds the objects to prune."""
+
+    label: str
 
 
 _HELM_CONTROLLER: Final = "fluxcd/helm-controller v1.7.3: internal/action/install.go, upgrade.go"
@@ -75,12 +85,14 @@ HELM_CLI: Final = Applier(
     manager="helm",
     markers=("meta.helm.sh/release-name",),
     force_flag="--force-conflicts",
+    stores_manifest=True,
 )
 KUBECTL: Final = Applier(
     name="kubectl",
     source="kubernetes/kubectl v0.34.3: pkg/cmd/apply/apply.go",
     manager="kubectl",
     client_side_manager="kubectl-client-side-apply",
+    creation_manager="kubectl-create",
     is_server_side=False,
     force_flag="--force-conflicts",
     reads_last_applied=True,
@@ -92,6 +104,7 @@ APPLIERS: Final = (
         source=_HELM_CONTROLLER,
         manager="helm-controller",
         markers=("helm.toolkit.fluxcd.io/name",),
+        stores_manifest=True,
         refuses_repeated_keys=True,
         setting=ApplySetting(
             source=_HELM_CONTROLLER,
@@ -135,3 +148,12 @@ APPLIERS: Final = (
     KUBECTL,
 )
 """By precedence: a controller takes over from Helm, and people use kubectl on the objects of every tool."""
+PRUNING_MARKS: Final = (
+    PruningMark(
+        source="kubernetes/kubectl v0.34.3: pkg/cmd/apply/applyset.go", label="applyset.kubernetes.io/part-of"
+    ),
+    PruningMark(source="grafana/tanka: pkg/process/process.go", label="tanka.dev/environment"),
+    PruningMark(
+        source="kubernetes/kubernetes: cluster/addons/addon-manager/README.md", label="addonmanager.kubernetes.io/mode"
+    ),
+)

@@ -32,6 +32,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.sources.credentials import mask_message
+from kschedctl.sources.kept_annotations import LAST_APPLIED
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
 _T = TypeVar("_T", bound=TopLevel)
@@ -277,12 +278,12 @@ def _with_variable_sources(obj: _T, source: Mapping[str, Any] | msgspec.Raw | me
 def _with_ownership(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
     try:
         managed = msgspec.convert(source, _Managed) if isinstance(source, Mapping) else _MANAGED_DECODER.decode(source)
-        if not managed.metadata.managed_fields:
+        if not (managed.metadata.managed_fields or LAST_APPLIED in obj.metadata.annotations):
             return obj
-        from kschedctl.sources.field_managers import ownership_of  # most inputs have no managedFields
+        from kschedctl.sources.ownership import summarize_ownership  # many inputs have neither
 
-        ownership = ownership_of(source if isinstance(source, Mapping) else msgspec.json.decode(source))
-    except (*_DECODE_ERRORS, ValueError):
+        ownership = summarize_ownership(obj, source if isinstance(source, Mapping) else msgspec.json.decode(source))
+    except (*_DECODE_ERRORS, AttributeError, KeyError, TypeError, ValueError):
         return obj
     return replace(obj, metadata=replace(obj.metadata, kschedctl_ownership=ownership))
 

@@ -19,7 +19,7 @@ KeyedPath = tuple[str | Mapping[str, Any], ...]
 """A field path in which a list entry is named by its keys, such as `{"name": "app"}`, and not by its position."""
 
 _Entry = Mapping[str, Any]
-_QUANTITY_MAPS: Final = ("requests", "limits", "hard", "overhead", "capacity")
+QUANTITY_MAPS: Final = ("requests", "limits", "hard", "overhead", "capacity")
 
 
 def path_digest(path: KeyedPath) -> str:
@@ -29,7 +29,7 @@ def path_digest(path: KeyedPath) -> str:
 
 def value_digest(path: KeyedPath, value: object) -> str:
     """Return the digest of a field's value. It has only 16 bits, so that it fits many values of a secret."""
-    is_quantity = len(path) > 1 and path[-2] in _QUANTITY_MAPS
+    is_quantity = len(path) > 1 and path[-2] in QUANTITY_MAPS
     return _digest([path, normalized(value, "quantity" if is_quantity else str(path[-1]))])[:4]
 
 
@@ -40,30 +40,43 @@ def _digest(data: object) -> str:
 
 
 def ownership_of(document: Mapping[str, Any]) -> FieldOwnership | None:
-    """Return who manages a stored object. Return None for kubectl's client-side apply, which is assumed anyway."""
-    entries = document["metadata"]["managedFields"]
-    for applier in APPLIERS:
-        own_entries = [entry for entry in entries if _is_written_by(applier, entry)]
-        if not own_entries:
-            continue
-        latest = max(own_entries, key=lambda entry: entry.get("time") or "")
-        if latest["manager"] == applier.client_side_manager:
-            return None
-        is_server_side = latest.get("operation") == "Apply"
-        if not (is_server_side and applier.force_flag):
-            return FieldOwnership(manager=applier.manager, server_side=is_server_side)
-        others = _digests_by_manager(document, [entry for entry in entries if entry not in own_entries])
-        return FieldOwnership(manager=applier.manager, server_side=True, others=others)
-    return None
+    """Return the deploy tool of a stored object and the fields that it can conflict with, if that tool is known."""
+    applier = _applier_of(_entries_of(document))
+    if applier is None:
+        return None
+    own_entries, other_entries = tool_entries(document)
+    # kubectl's first server-side apply removes its client-side entry, so of two in one second, that one is the later.
+    latest = max(own_entries, key=lambda entry: (entry.get("time") or "", entry["manager"] != applier.manager))
+    others = _digests_by_manager(document, other_entries) if applier.force_flag else {}
+    return FieldOwnership(manager=applier.manager, server_side=latest.get("operation") == "Apply", others=others)
 
 
-def foreign_entries(document: Mapping[str, Any]) -> list[_Entry]:
-    """Return the entries of `managedFields` that are not the deploy tool's. Without a known tool, return none."""
+def tool_entries(document: Mapping[str, Any]) -> tuple[list[_Entry], list[_Entry]]:
+    """Split `managedFields` into the deploy tool's entries and the others. Without a known tool, both are empty."""
+    entries = _entries_of(document)
+    if (applier := _applier_of(entries)) is None:
+        return [], []
+    own_entries = [entry for entry in entries if _is_written_by(applier, entry)]
+    own_entries = own_entries or [entry for entry in entries if entry.get("manager") == applier.creation_manager]
+    return own_entries, [entry for entry in entries if entry not in own_entries]
+
+
+def _entries_of(document: Mapping[str, Any]) -> list[_Entry]:
+    """Leave out kubectl's entry for its own annotation, and those for the status. No manifest sets either."""
     entries = document["metadata"].get("managedFields") or []
+    return [
+        entry
+        for entry in entries
+        if entry.get("subresource") != "status" and entry.get("manager") != "kubectl-last-applied"
+    ]
+
+
+def _applier_of(entries: Sequence[_Entry]) -> Applier | None:
     for applier in APPLIERS:
-        if own_entries := [entry for entry in entries if _is_written_by(applier, entry)]:
-            return [entry for entry in entries if entry not in own_entries]
-    return []
+        if any(_is_written_by(applier, entry) for entry in entries):
+            return applier
+    managers = {entry.get("manager") for entry in entries} - {""}
+    return next((applier for applier in APPLIERS if applier.creation_manager in managers), None)
 
 
 def _is_written_by(applier: Applier, entry: _Entry) -> bool:
@@ -76,9 +89,6 @@ def _is_written_by(applier: Applier, entry: _Entry) -> bool:
 def _digests_by_manager(document: Mapping[str, Any], entries: Sequence[_Entry]) -> dict[str, dict[str, str]]:
     digests: dict[str, dict[str, str]] = {}
     for entry in entries:
-        # kubectl's entry for its own annotation, like the status, is nothing that a manifest sets.
-        if entry.get("subresource") == "status" or entry.get("manager") == "kubectl-last-applied":
-            continue
         for path, value in _owned_values(entry.get("fieldsV1") or {}, document, ()):
             manager = str(entry.get("manager") or "unknown")
             digests.setdefault(manager, {})[path_digest(path)] = value_digest(path, value)

@@ -59,13 +59,23 @@ KEPT_ANNOTATIONS = frozenset(
     }
 )
 """Annotations that kschedctl itself reads."""
+_RECORDS: Final = (
+    "argocd.argoproj.io/tracking-id",
+    "deployment.kubernetes.io/revision",
+    "deprecated.daemonset.template.generation",
+    "helm.sh/hook",
+    "kubectl.kubernetes.io/restartedAt",
+    *(RELEASE_NAME, RELEASE_NAMESPACE, *LIVE_ANNOTATIONS),
+)
+SETTING_ANNOTATIONS: Final = KEPT_ANNOTATIONS.difference(_RECORDS)
+"""Those that configure an object. The others are a deploy tool's or a controller's, and are read from the live one."""
 
-_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def is_kept_annotation(annotation_key: str, patterns: Iterable[str]) -> bool:
     """Return whether a snapshot taken with these `--keep-annotation` patterns keeps a key."""
-    if annotation_key == _LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
+    if annotation_key == LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
         return annotation_key in patterns
     return annotation_key in KEPT_ANNOTATIONS or matches_pattern(annotation_key, patterns)
 

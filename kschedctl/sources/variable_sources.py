@@ -12,13 +12,13 @@ from typing import Any, Final, NamedTuple
 
 from kschedctl.objects.meta import VariableSource
 from kschedctl.objects.template_digest import CONTAINER_LISTS
-from kschedctl.sources.field_managers import foreign_entries, path_digest
+from kschedctl.sources.field_managers import path_digest, tool_entries
+from kschedctl.sources.kept_annotations import LAST_APPLIED
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.untyped_data import mapping_at
 
 LITERAL: Final = "value"
 """The source of a variable without `valueFrom`."""
-_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _POD_SPEC_PATHS: Final = (("spec", "template", "spec"), ("spec", "jobTemplate", "spec", "template", "spec"))
 
 
@@ -80,9 +80,9 @@ def variable_sources(document: Mapping[str, Any]) -> dict[str, VariableSource]:
     variables = [variable for variable in variables_of(document) if variable.source]
     if not variables:
         return {}
-    last_applied = mapping_at(document, "metadata", "annotations").get(_LAST_APPLIED)
+    last_applied = mapping_at(document, "metadata", "annotations").get(LAST_APPLIED)
     applied = source_names(json.loads(last_applied)) if last_applied else None
-    entries = foreign_entries(document)
+    _, entries = tool_entries(document)
     sources = {}
     for variable in variables:
         source = VariableSource(

@@ -372,7 +372,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
 REPLACED_FIELDS: Final = MappingProxyType(
     {
         m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
-        m.FieldOwnership: ("manager", "others"),
+        m.FieldOwnership: ("manager", "others", "unapplied", "foreign"),
         m.VariableSource: ("field", "manager"),
         m.OwnerReference: ("name", "uid"),
         m.LabelSelectorRequirement: ("values",),
