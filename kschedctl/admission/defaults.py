@@ -70,15 +70,6 @@ def default_namespace(namespace: Namespace) -> Namespace:
     return replace(namespace, metadata=metadata)
 
 
-def applied_namespace(manifest: Namespace, live: Namespace | None) -> Namespace:
-    """Keep what the live Namespace has and its manifest omits, as an apply does with the fields that others set."""
-    if live is None:
-        return manifest
-    labels = live.metadata.labels | manifest.metadata.labels
-    annotations = live.metadata.annotations | manifest.metadata.annotations
-    return replace(manifest, metadata=replace(live.metadata, labels=labels, annotations=annotations))
-
-
 def default_storage_class(classes: Iterable[StorageClass]) -> StorageClass | None:
     """Like upstream GetDefaultClass, prefer the newest default class, then the first by name."""
     defaults = [obj for obj in classes if obj.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"]

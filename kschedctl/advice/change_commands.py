@@ -72,7 +72,11 @@ def commands_of_change(
             file = definitions.file_of(target)
             if file is None:
                 return _live_patch_commands(target, live_object, _document_after(earlier, target, definitions), change)
-            return [] if file in definitions.unpatchable_files else [kubectl.patch_file(file, change.operations)]
+            merge = definitions.merge_of(change)
+            for_manifest, for_live = merge.split(change.operations) if merge else (change.operations, ())
+            commands = [patch_command(target, merge.live, for_live)] if merge and for_live else []
+            can_patch_file = bool(for_manifest) and file not in definitions.unpatchable_files
+            return [*commands, kubectl.patch_file(file, for_manifest)] if can_patch_file else commands
         case AddObject(manifest):
             return [kubectl.create(target, manifest)]
         case Delete(reference):

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.causes.steps.edits import Reference
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import (
     Operation,
     add_op,
@@ -39,6 +40,9 @@ from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manife
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
+
+if TYPE_CHECKING:
+    from kschedctl.workloads.merge.documents import Merge
 
 
 def change_target(change: Change) -> Reference | None:
@@ -112,6 +116,25 @@ class Definitions(Struct, frozen=True, dict=True):
         locations = self.release.source_locations
         return locations[index].file if locations and index is not None else None
 
+    def merge_of(self, change: Change) -> Merge | None:
+        """Return how the object of a patch is merged into the live one, if the input shows that."""
+        return self.release.merges.get(reference_key(change.reference)) if isinstance(change, JsonPatch) else None
+
+    def kept_field_patch(self, change: Change) -> Sequence[Operation]:
+        """Return what a patch of a manifest does to the live object instead, since only that has the fields."""
+        merge = self.merge_of(change)
+        return merge.split(self.as_patch(change))[1] if merge else ()
+
+    def as_separate_patches(self, change: Change) -> list[Change]:
+        """Split a patch that edits both a live object and its manifest."""
+        merge = self.merge_of(change)
+        if merge is None or not isinstance(change, JsonPatch):
+            return [change]
+        parts = group_pairs((merge.kept_field_at(each["path"]) is None, each) for each in change.operations)
+        if len(parts) < 2:
+            return [change]
+        return [JsonPatch(change.reference, tuple(parts[is_written]), change.rollout) for is_written in (False, True)]
+
     def live_object(self, target: Reference) -> TopLevel | None:
         """Return an object as it was loaded from the cluster, or None if it does not exist or its kind is unknown."""
         kind = find_kind(target.kind)
@@ -171,7 +194,7 @@ class Definitions(Struct, frozen=True, dict=True):
 
     @cached_property
     def _manifest_by_object_id(self) -> Mapping[int, Any]:
-        """Each manifest as the user wrote it, by the `id()` of the object that was decoded from it."""
+        """Each manifest with the live fields that its apply keeps, by the `id()` of its object."""
         return self.release.documents_by_id()
 
     def pending_pods(self, workload: Reference) -> list[Pod]:

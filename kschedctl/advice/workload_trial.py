@@ -31,7 +31,6 @@ from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.pod_requests import host_ports
-from kschedctl.simulation.apply import with_live_state
 from kschedctl.simulation.losses import running_pods
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
@@ -39,6 +38,7 @@ from kschedctl.whatif.changes.object_changes import manifest_index
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
 from kschedctl.workloads.deployment import resolve_fenceposts
+from kschedctl.workloads.merge.stored_object import with_live_state
 
 _EVICTING_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN)
 _MAX_PODS_TO_PLACE: Final = 500

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import applied_namespace
 from kschedctl.admission.dry_run import DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.validation.field import Field
@@ -20,7 +19,6 @@ from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.objects.apps import Job
-from kschedctl.objects.core import Namespace, ResourceQuota
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
@@ -31,6 +29,7 @@ from kschedctl.sources.embedded_template import embedded_template_path, running_
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import record_of
+from kschedctl.workloads.merge.stored_object import stored_object
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import key_of
 
@@ -86,11 +85,7 @@ class ReleaseAdmission:
         return ApplyMethods(self._manifests, self._release)
 
     def _as_stored(self, manifest: TopLevel) -> TopLevel:
-        if isinstance(manifest, Namespace):
-            return applied_namespace(manifest, self._live(manifest))
-        if isinstance(manifest, ResourceQuota):  # the API server ignores a manifest's status
-            return replace(manifest, status=(self._live(manifest) or ResourceQuota()).status)
-        return manifest
+        return stored_object(manifest, self._live(manifest))
 
     def _writes(self) -> Iterator[AdmissionRequest]:
         documents = self._manifests.documents_by_id()

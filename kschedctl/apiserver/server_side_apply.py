@@ -18,7 +18,7 @@ from kschedctl.apiserver.apply_method import ApplyMethod
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.objects.meta import FieldOwnership
-from kschedctl.sources.field_managers import KeyedPath, path_digest, value_digest
+from kschedctl.sources.field_managers import QUANTITY_MAPS, KeyedPath, path_digest, value_digest
 from kschedctl.sources.line_map import FieldPath, path_text
 
 _NAME: Final = ("name",)
@@ -63,8 +63,9 @@ def apply_violations(
     request: AdmissionRequest, method: ApplyMethod, inputs: AdmissionInputs
 ) -> Iterator[RuleViolation]:
     """Yield why the deploy tool cannot apply a manifest, or may not be able to."""
-    document = request.document or {}
     release = inputs.release
+    merge = release.merges.get(request.key)
+    document = merge.written if merge else request.document or {}
     fields = _fields_of(document)
     if inputs.has_newer_api:  # any field may be valid there, and the version has its own finding
         fields = [field._replace(is_known=True) for field in fields]
@@ -72,7 +73,7 @@ def apply_violations(
         yield from _repeated_keys(fields, method)
         yield from _unknown_fields(fields, method)
         if request.old_object and (ownership := request.old_object.metadata.kschedctl_ownership):
-            yield from _conflicts(fields, ownership, method)
+            yield from _conflicts(fields, ownership, method, merge.live if merge else {})
         return
     # The input reader and a dry run have their own findings for unknown fields.
     is_reported = request.is_answered or (request.object is not None and bool(release.unknown_fields))
@@ -171,7 +172,7 @@ def _unknown_fields(fields: list[_ManifestField], method: ApplyMethod) -> Iterat
 
 
 def _conflicts(
-    fields: list[_ManifestField], ownership: FieldOwnership, method: ApplyMethod
+    fields: list[_ManifestField], ownership: FieldOwnership, method: ApplyMethod, live: Mapping[str, Any]
 ) -> Iterator[RuleViolation]:
     """Yield the fields that another manager owns with another value."""
     applier = method.applier
@@ -180,7 +181,9 @@ def _conflicts(
     for field in fields:
         digest = path_digest(field.keyed_path)
         for manager, values in ownership.others.items():
-            if digest in values and values[digest] != value_digest(field.keyed_path, field.value):
+            if digest not in values:
+                continue
+            if values[digest] != value_digest(field.keyed_path, field.value) or _is_spelled_differently(field, live):
                 yield RuleViolation(
                     path_text(field.path),
                     f'conflict with "{manager}"',
@@ -190,6 +193,18 @@ def _conflicts(
                     next_step=f"Give {_short_name(field)} its live value in the manifest, or leave it out. To "
                     f"overwrite it, deploy with {applier.force_flag} and use --allow-caveat apply-conflict",
                 )
+
+
+def _is_spelled_differently(field: _ManifestField, live: Any) -> bool:
+    """The API server compares a quantity as it is written, so `1000m` conflicts with a stored `1`."""
+    if field.keyed_path[-2:-1] not in [(name,) for name in QUANTITY_MAPS]:
+        return False
+    for token in field.keyed_path:
+        if isinstance(token, str):
+            live = live.get(token) if isinstance(live, dict) else None
+        else:
+            live = next((entry for entry in live or () if token.items() <= entry.items()), None)
+    return live is not None and live != field.value
 
 
 def _short_name(field: _ManifestField) -> str:

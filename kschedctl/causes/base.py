@@ -358,6 +358,7 @@ class BlockedWorkload(Struct, frozen=True):
         general_code: The code that the command reports in place of the cause's, such as `survives`.
         settings: The cause's settings in the objects that own them. `blocked_workloads` fills in this field.
         chain: The links to the root cause, if the workload waits for another blocked workload.
+        origins: For each of the `settings` that an apply keeps from the live object, a sentence on who has set it.
     """
 
     workload: WorkloadKey
@@ -370,6 +371,7 @@ class BlockedWorkload(Struct, frozen=True):
     general_code: str = ""
     settings: Sequence[Setting] = ()
     chain: WaitChain | None = None
+    origins: Sequence[str] = ()
 
     @property
     def lacks_room(self) -> bool:

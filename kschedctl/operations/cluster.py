@@ -389,6 +389,10 @@ class Cluster(Struct, frozen=True, dict=True):
         vars(cluster_copy).update(vars(self), session=self.session)
         return cluster_copy
 
+    def without_fixes(self) -> Cluster:
+        """Return a copy for a trial, of which only the verdict counts. It searches for no fix and no change."""
+        return self.with_options(replace(self.options, fixes=False)).with_restorations({})
+
     def require_nodes(self) -> None:
         """Reject a question about the whole cluster if its Nodes were not collected.
 

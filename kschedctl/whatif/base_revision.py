@@ -71,7 +71,7 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet, live: Sequ
         skipped_objects=skipped_objects,
         skipped_counts=skipped_counts,
         base_objects=base.skipped_objects,
-        base_documents=[document.data for document in base.raw_input.documents] if base.raw_input else (),
+        base_documents=[base.as_written(each).data for each in base.raw_input.documents] if base.raw_input else (),
     )
 
 

@@ -11,10 +11,10 @@ from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.apply import needs_recreating, with_live_state
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.merge.stored_object import needs_recreating, with_live_state
 from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.replica_sets import template_changed
 from kschedctl.workloads.same_settings import has_same_settings

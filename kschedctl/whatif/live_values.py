@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple, TypeVar
 from msgspec import Struct, to_builtins
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import applied_namespace
 from kschedctl.objects.apps import CronJob, Deployment, Job, StatefulSet
 from kschedctl.objects.core import Namespace, PriorityClass, RuntimeClass, Service
 from kschedctl.objects.kinds import object_key
@@ -26,6 +25,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.merge.stored_object import applied_namespace
 from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.replica_sets import template_changed
 from kschedctl.workloads.same_settings import has_same_settings

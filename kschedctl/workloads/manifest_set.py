@@ -7,23 +7,27 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.errors import Place
 from kschedctl.objects.kinds import object_key
+from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
+from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, HELM_ACTION
 from kschedctl.sources.charts import HelmRun
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.provenance import ManifestDocument, SkippedObject
-from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facing_key, workload_key
+from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey, key_of, user_facing_key, workload_key
 
 if TYPE_CHECKING:
     from kschedctl.admission.dry_run import DryRunResults
     from kschedctl.sources.unknown_fields import UnknownField
+    from kschedctl.workloads.merge.documents import Merge
 
 REFERENCED_KINDS: Final = ("ServiceAccount", "ConfigMap", "Secret")
 """The kinds that pods need, but of which only the names are simulated."""
@@ -47,7 +51,7 @@ class ManifestSet(Struct, frozen=True):
     """Loaded manifests.
 
     Attributes:
-        objects: The objects, in input order.
+        objects: The objects, in input order. One that is among the `merges` is as the API server would store it.
         source_locations: The source location of each object.
         skipped_counts: Counts of ignored objects by `(apiVersion, kind)`.
         unknown_fields: Fields that the Kubernetes API does not define.
@@ -67,6 +71,8 @@ class ManifestSet(Struct, frozen=True):
         objections: The edits of custom resources that their operators refuse, or may.
         helm: How Helm applies them, if they were rendered from a chart.
         is_baseline: Whether they only show the cluster without the change that a gate judges.
+        merges: How their deploy tool merges them into the live objects, if the input shows that.
+        edits: The same for the manifests that have a live object's uid. Those replace it, as with `kubectl edit`.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -88,6 +94,8 @@ class ManifestSet(Struct, frozen=True):
     objections: Sequence[EditObjection] = ()
     helm: HelmRun | None = None
     is_baseline: bool = False
+    merges: Mapping[WorkloadKey, Merge] = {}
+    edits: Mapping[WorkloadKey, Merge] = {}
 
     @property
     def custom_resources(self) -> list[tuple[WorkloadKey, ManifestDocument]]:
@@ -120,7 +128,7 @@ class ManifestSet(Struct, frozen=True):
         return place
 
     def documents_by_id(self) -> dict[int, Mapping[str, Any]]:
-        """Return each object's manifest as written, by `id()` of the object."""
+        """Return each object's document with all its fields, by `id()` of the object. It includes any merge."""
         documents = () if self.raw_input is None else self.raw_input.documents
         return {
             id(self.objects[index]): document.data
@@ -128,6 +136,12 @@ class ManifestSet(Struct, frozen=True):
             for index in document.object_indexes
             if document.data.get("kind") == self.objects[index].kind
         }
+
+    def as_written(self, document: ManifestDocument) -> ManifestDocument:
+        """Return a document as its file has it, without the fields of the live object."""
+        indexes = document.object_indexes
+        merge = self.merges.get(key_of(self.objects[indexes[0]])) if self.merges and indexes else None
+        return replace(document, data=merge.written) if merge and merge.merged is document.data else document
 
     @property
     def skipped_directories(self) -> Sequence[str]:
@@ -166,6 +180,16 @@ class ManifestSet(Struct, frozen=True):
 
 def _identity(document: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(Field("", document).at(path).text for path in ("kind", "metadata.namespace", "metadata.name"))
+
+
+def with_marks_of(original: TopLevel, edited: TopLevel) -> TopLevel:
+    """Restore what a manifest lost when it was decoded again: a generated name, our annotations and its dry run."""
+    old = original.metadata
+    marks = {
+        key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS, HELM_ACTION) if key in old.annotations
+    }
+    metadata = replace(edited.metadata, name=old.name, annotations=edited.metadata.annotations | marks)
+    return with_dry_run_of(original, replace(edited, metadata=metadata))
 
 
 def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:

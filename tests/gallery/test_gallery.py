@@ -47,9 +47,9 @@ def class_by_reason(monkeypatch):
     names = {}
     in_words = build._cause_in_words
 
-    def record(cause, workload):
+    def record(cause, *arguments):
         names[cause.text()] = type(cause).__name__
-        return in_words(cause, workload)
+        return in_words(cause, *arguments)
 
     monkeypatch.setattr(build, "_cause_in_words", record)
     return names

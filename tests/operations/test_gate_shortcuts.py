@@ -144,7 +144,7 @@ def test_margins_are_worked_out_only_for_the_reported_state(gate, monkeypatch):
     def in_three_states(prepared, ask, observer, *_, **__):
         return [ask(prepared, observer) for _ in range(3)][-1]
 
-    monkeypatch.setattr(scenario, "answer_at_rest", in_three_states)
+    monkeypatch.setattr(scenario, "answer_as_applied", in_three_states)
     _, result = gate([app("web", 1, 2000)], [app("web", 4, 2000)])
 
     assert len(calls) == 1

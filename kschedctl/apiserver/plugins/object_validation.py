@@ -76,8 +76,15 @@ class ObjectValidation(AdmissionPlugin):
                 yield RuleViolation.of(problem, rule="apply-rejected", hint=None, next_step=problem.hint or "")
             return
         live = None if request.may_recreate else request.old_object
-        for problem in manifest_problems(obj, document, live, self.inputs.gates) if document else ():
-            yield RuleViolation.of(problem, rule="apply-rejected")
+        merge = self.inputs.release.merges.get(request.key)
+        merge = merge if merge is not None and merge.merged is document else None
+        if merge is not None and merge.kept:
+            from kschedctl.apiserver.invalid_merges import merge_violations  # few manifests keep a field
+
+            yield from merge_violations(obj, merge, live, self.inputs.gates)
+        elif document:
+            for problem in manifest_problems(obj, document, live, self.inputs.gates):
+                yield RuleViolation.of(problem, rule="apply-rejected")
         problems = [] if live is None else list(self._update_problems(live, obj, document))
         if request.partial is not None and not document:
             from kschedctl.apiserver.patch_validation import patch_violations
@@ -92,7 +99,7 @@ class ObjectValidation(AdmissionPlugin):
                 yield RuleViolation.of(
                     problem, rule="apply-rejected", is_immutable=True, next_step=_forced_recreation_step(request)
                 )
-        if _keeps_rolling_update(live, document):
+        if _keeps_rolling_update(live, document) and not (merge and merge.history.is_exact):
             yield RuleViolation(
                 "spec.updateStrategy.rollingUpdate",
                 "only allowed for updateStrategy 'RollingUpdate', and an apply removes it only if the previous "

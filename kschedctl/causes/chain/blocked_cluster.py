@@ -19,6 +19,7 @@ from kschedctl.causes.comparisons.witnesses import Witnesses
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.rollback import is_template_fault, running_replica_set, with_rollback
+from kschedctl.causes.suspects.kept_fields import kept_field_of, kept_field_sentences
 from kschedctl.objects.json_patch import Operation
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
@@ -74,7 +75,8 @@ class BlockedCluster(Struct, frozen=True, dict=True):
         cause_settings = self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod)
         changed_settings = Witnesses.of(self.session).changed_settings(entry, cause_settings, self.session)
         settings = [self._owners.described(setting) for setting in changed_settings] + cause_settings
-        return replace(entry, settings=list(dict.fromkeys(settings)))
+        entry = replace(entry, settings=list(dict.fromkeys(settings)))
+        return _with_kept_fields(entry, self.release) if self.release and self.release.merges else entry
 
     def _with_rollback_advice(self, cause: StageCause) -> StageCause:
         """Advise a rollback if the pod template is at fault and the running revision works.
@@ -99,3 +101,12 @@ class BlockedCluster(Struct, frozen=True, dict=True):
             succeeds = replica_set is not None and self.can_roll_back(workload, replica_set)
             targets[workload] = replica_set if succeeds else None
         return targets[workload]
+
+
+def _with_kept_fields(entry: BlockedWorkload, release: ManifestSet) -> BlockedWorkload:
+    """Say which settings come from the live object. No line of a file has them."""
+    settings = [
+        replace(setting, file=None, line=None) if kept_field_of(setting, release) else setting
+        for setting in entry.settings
+    ]
+    return replace(entry, settings=settings, origins=kept_field_sentences(settings, release))

@@ -34,6 +34,7 @@ from kschedctl.causes.suspects.earlier_versions import (
     earlier_versions,
     stored_versions,
 )
+from kschedctl.causes.suspects.kept_fields import kept_field_suspects
 from kschedctl.causes.suspects.mismatch_edits import MismatchEdits
 from kschedctl.causes.suspects.renamed_role import renamed_role
 from kschedctl.causes.suspects.spellings import Spellings
@@ -213,7 +214,7 @@ class WhatChanged:
         return undone_differences(key, old_fields, new_fields, source, self._vocabulary.has, self.document(key))
 
     def document(self, key: WorkloadKey) -> Any:
-        """Return the JSON to patch for an object: its manifest as written, or else the live object, or else None."""
+        """Return the JSON to patch for an object: its merged manifest, or else the live object, or else None."""
         if key in self._custom_resources:
             return self._custom_resources[key]
         obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
@@ -299,6 +300,7 @@ class WhatChanged:
             *near_config_maps(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
             *map(_with_owner_in_text, typos_in_dependencies),
             *self._mismatch_edits.adaptations(mismatches, key),
+            *kept_field_suspects(key, self._release),
             *differences,
             *(suspect for suspect in shown_by_running_pods if suspect.looks_meant),
         ]

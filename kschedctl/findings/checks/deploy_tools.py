@@ -240,6 +240,8 @@ def leftover_strategies(settled: SettledCluster) -> Iterator[Finding]:
         live = release.live_object(obj)
         if not (isinstance(obj, Deployment) and isinstance(live, Deployment)) or release.may_recreate(obj):
             continue
+        if (merge := manifests_of(settled).merges.get(workload_key(obj))) and merge.history.is_exact:
+            continue  # admission has validated the result
         limits = live.spec.strategy and live.spec.strategy.rolling_update
         has_defaults = limits and "25%" in (limits.max_surge, limits.max_unavailable)
         is_recreate = obj.spec.strategy and obj.spec.strategy.type == "Recreate"

@@ -42,7 +42,7 @@ from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.answer import SimulatedQuestion, answer
-from kschedctl.operations.shared.at_rest import answer_at_rest
+from kschedctl.operations.shared.as_applied import answer_as_applied
 from kschedctl.operations.shared.fixes.counted_nodes import node_fixes
 from kschedctl.operations.shared.inputs.options import ChangeSet, SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, checked_scale_up
@@ -128,7 +128,7 @@ def capacity(
         raise UsageError(f"the target must be at least 1, got {target_sets}")
     cluster = cluster.for_sizing() if question.shapes else cluster
     prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
-    return answer_at_rest(
+    return answer_as_applied(
         prepared,
         lambda at_rest, progress: _count(at_rest, question, progress),
         observer,

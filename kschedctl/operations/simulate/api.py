@@ -26,7 +26,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.answer import DiagnosedQuestion, SimulatedQuestion
-from kschedctl.operations.shared.at_rest import answer_at_rest, running_plan
+from kschedctl.operations.shared.as_applied import answer_as_applied
+from kschedctl.operations.shared.at_rest import running_plan
 from kschedctl.operations.shared.inputs.inspectors import inspector
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation, head_of
@@ -81,7 +82,9 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
 
     def with_changes_of(self, request: PreparedSimulation) -> SimulationQuestion:
         """Return the question with the changes of a request that was made from it, which may include a fix."""
-        return replace(self, changes=request.options.changes, change_texts=request.options.change_texts)
+        options = request.options
+        pruned = options.pruned if isinstance(options, SimulationQuestion) else self.pruned
+        return replace(self, changes=options.changes, change_texts=options.change_texts, pruned=pruned)
 
 
 _DEFAULT_QUESTION = SimulationQuestion()
@@ -108,7 +111,7 @@ def simulate(
     def ask(at_rest: PreparedSimulation, progress: Observer) -> Simulation:
         return _simulate(at_rest, progress, question.with_changes_of(at_rest), stdin)
 
-    return answer_at_rest(
+    return answer_as_applied(
         prepared, ask, observer, change_of=running_plan, shows_workloads=not has_change, starts_at_once=True
     )
 

@@ -22,7 +22,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.scenario_orders import repeat_scenario
-from kschedctl.operations.shared.at_rest import Standing, answer_at_rest, running_plan
+from kschedctl.operations.shared.as_applied import answer_as_applied
+from kschedctl.operations.shared.at_rest import Standing, running_plan
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.simulate.api import (
     SimulationQuestion,
@@ -97,7 +98,7 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
     """Run a scenario, and return any error as its result."""
     try:
         prepared = prepared_trial(shared_inputs, trial)
-        sweep_trial = answer_at_rest(
+        sweep_trial = answer_as_applied(
             prepared,
             lambda at_rest, _: _run_scenario(at_rest, trial),
             SILENT,

@@ -55,7 +55,7 @@ def cause_of_reasons(reasons: Sequence[ReasonGroup]) -> RootCause | None:
 def blocked_report(entry: BlockedWorkload) -> Blocked:
     """Word an entry that `blocked_workloads` has returned."""
     cause = entry.cause
-    words = _cause_in_words(cause, entry.workload)
+    words = _cause_in_words(cause, entry.workload, entry.origins)
     text = words.text
     root = chain_report(entry.chain) if entry.chain else None
     if root and root.cause:
@@ -96,11 +96,12 @@ def _joined(reason: str, evidence: Sequence[str]) -> str:
     return "; ".join([reason, *map(as_clause, evidence)])
 
 
-def _cause_in_words(cause: BlockCause, workload: WorkloadKey) -> BlockedCause:
+def _cause_in_words(cause: BlockCause, workload: WorkloadKey, origins: Sequence[str] = ()) -> BlockedCause:
     from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
 
     reason = cause.text()
     evidence = cause.evidence()
+    evidence = [*evidence[:1], *origins, *evidence[1:]]  # a screen shows only the first sentences
     return BlockedCause(
         code=str(cause.code),
         type=str(cause.precise_code),

@@ -49,6 +49,7 @@ from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 
 _MAX_SHARED_SETTINGS: Final = 6
+_KEPT_FIELD_SENTENCE: Final = "Only the live object has that field, so patch it before you deploy."
 
 
 def fix_report(fix: Fix) -> FixReport:
@@ -62,7 +63,7 @@ def fix_report(fix: Fix) -> FixReport:
         assert definitions is not None
         steps += _step_reports(single_fix, definitions, earlier)
         if single_fix.scope != "workload" or definitions.can_make(single_fix.changes):
-            changes += _change_reports(single_fix.steps, definitions, earlier)
+            changes += _change_reports(_with_separate_patches(single_fix.steps, definitions), definitions, earlier)
             corrections += (
                 correction for step in single_fix.steps for correction in _corrections(step, single_fix, definitions)
             )
@@ -110,7 +111,8 @@ def _step_reports(fix: Fix, definitions: Definitions, earlier: Sequence[Change])
     editor = ReleaseEditor(definitions.release)
     cluster_editor = ClusterEditor(definitions)
     reports: list[RemedyChange] = []
-    for text, equal_steps in group_pairs((step.text, step) for step in _by_object(fix.steps)).items():
+    steps = _with_separate_patches(_by_object(fix.steps), definitions)
+    for text, equal_steps in group_pairs((step.text, step) for step in steps).items():
         if not text:
             reports += _new_nodes(equal_steps, definitions, states_purpose=bool(reports))
             continue
@@ -140,6 +142,17 @@ def _by_object(steps: Sequence[ChangeStep]) -> list[ChangeStep]:
         )
         earlier_instructions += f", {lower_first(step.text)}"
     return joined
+
+
+def _with_separate_patches(steps: Sequence[ChangeStep], definitions: Definitions) -> list[ChangeStep]:
+    """Give the edits of a manifest and those of the live fields that it keeps a patch each."""
+
+    def separated(changes: Sequence[Change]) -> tuple[Change, ...]:
+        return tuple(part for change in changes for part in definitions.as_separate_patches(change))
+
+    return [
+        replace(step, changes=separated(step.changes), manual_changes=separated(step.manual_changes)) for step in steps
+    ]
 
 
 def _patch_same_object(first: ChangeStep, second: ChangeStep) -> bool:
@@ -220,10 +233,11 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
         subject = NamedObject(kind="NodeGroup", name=change.node_group)
     else:
         subject = NamedObject(kind="Option", name="--autoscale")
+    live_patch = definitions.kept_field_patch(change)
     return FixChange(
         object=subject,
-        file=definitions.file_of(target) if target and isinstance(change, JsonPatch) else None,
-        patch=list(map(dict, definitions.as_patch(change))),
+        file=definitions.file_of(target) if target and isinstance(change, JsonPatch) and not live_patch else None,
+        patch=list(map(dict, live_patch or definitions.as_patch(change))),
         commands=commands,
         entry=dict(change_entry(definitions.as_sent(change))),
     )
@@ -269,6 +283,7 @@ def _step_report(
         consequence=join_sentences(
             *loss_sentences(_losses(steps)),
             first.effect,
+            _KEPT_FIELD_SENTENCE if any(map(definitions.kept_field_patch, changes_of(steps))) else "",
             "" if cluster_edits else _recreation_sentence(first, definitions),
             "" if is_in_chart or cluster_edits else _source_sentence(steps, definitions, bool(cluster_commands)),
         ),

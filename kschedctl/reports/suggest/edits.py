@@ -35,7 +35,10 @@ class ReleaseEditor:
         if index is None or self._release.raw_input is None:
             return
         document = next(document for document in self._release.raw_input.documents if index in document.object_indexes)
+        document = self._release.as_written(document)
         key = reference_key(patch.reference)
+        if merge := self._release.merges.get(key):
+            patch = JsonPatch(patch.reference, merge.split(patch.operations)[0])
         owner = named(key)
         place = document.place
         file = place.file or ""

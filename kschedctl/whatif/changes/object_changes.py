@@ -16,11 +16,9 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.references import ObjectNames, object_names
-from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, HELM_ACTION
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.modes import RolloutMode
@@ -28,13 +26,13 @@ from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.whatif.changes.autoscaler_changes import AutoscalerChange
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.decoding import check_field_names, check_workload, decode_manifest, unknown_field_error
-from kschedctl.whatif.changes.patch_formats import Original, with_json_patch, with_strategic_patch
+from kschedctl.whatif.changes.patch_formats import Original, PatchPathError, with_json_patch, with_strategic_patch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
 from kschedctl.whatif.changes.writes import write_request
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet, names_of
+from kschedctl.workloads.manifest_set import ManifestSet, names_of, with_marks_of
 from kschedctl.workloads.workload import key_of, user_facing_key
 
 if TYPE_CHECKING:
@@ -141,8 +139,13 @@ class AddObject(Change):
             check_workload(None, obj, failure)
             old = world.find(type(obj), obj.name, object_key(obj)[0])
             if obj.kind == self.manifest["kind"]:
-                world.submit(write_request(world, obj, old, document=self.manifest, place=self.place))
-                world.documents = {**world.documents, key_of(obj): (self.manifest, True)}
+                document = self.manifest
+                if old is not None and old.metadata.kschedctl_ownership:
+                    from kschedctl.whatif.changes.merges import applied_alone  # few changes update an object
+
+                    obj, document = applied_alone(obj, document, old)
+                world.submit(write_request(world, obj, old, document=document, place=self.place))
+                world.documents = {**world.documents, key_of(obj): (document, True)}
             apply_object(world, obj)
 
     def _add_name(self, world: ApiState, loaded: LoadedObjects, failure: str) -> None:
@@ -206,16 +209,21 @@ def cluster_changes(manifests: Sequence[TopLevel], changes: Iterable[Change]) ->
 def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates: PodTemplates | None) -> ManifestSet:
     """Return a release as if its files had been edited with the patches for its objects.
 
+    A JSON Patch of a field that only the live object has changes that object, ahead of the apply.
+
     Raises:
         UsageError: A patch does not apply, or its result is invalid.
     """
     for change in changes:
-        if (
+        if release.merges and isinstance(change, Delete):
+            release = _without_live_object(release, change)
+        elif (
             isinstance(change, DefinitionPatch)
             and (index := manifest_index(release.objects, change.reference)) is not None
         ):
             try:
-                release = _with_patch(release, index, change, pod_templates)
+                is_merged = key_of(release.objects[index]) in {*release.merges, *release.edits}
+                release = (_with_merged_patch if is_merged else _with_patch)(release, index, change, pod_templates)
             except UsageError as error:
                 error.place = change.place
                 raise
@@ -224,6 +232,34 @@ def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates:
 
                 release = with_operator_context(release, release.operator_objects, pod_templates)
     return release
+
+
+def _without_live_object(release: ManifestSet, deletion: Delete) -> ManifestSet:
+    from kschedctl.whatif.changes.merges import without_merges  # only a release with merges needs it
+    from kschedctl.whatif.changes.recreation import deleted_manifests
+
+    return without_merges(release, map(key_of, deleted_manifests(release.objects, [deletion]).values()))
+
+
+def _with_merged_patch(
+    release: ManifestSet, index: int, patch: DefinitionPatch, pod_templates: PodTemplates | None
+) -> ManifestSet:
+    """Patch a manifest and the live fields that it keeps, and merge the two again."""
+    from kschedctl.whatif.changes.merges import with_new_manifest, without_merges
+
+    key = key_of(release.objects[index])
+    live_patch: Sequence[Operation] = ()
+    if isinstance(patch, JsonPatch) and (merge := release.merges.get(key)):
+        operations, live_patch = merge.split(patch.operations)
+        patch = JsonPatch(patch.reference, operations, patch.rollout).defined_at(patch.place)
+    patched = _with_patch(without_merges(release, [key]), index, patch, pod_templates)
+    manifest = patched.objects[index]
+    written = patched.documents_by_id()[id(manifest)]
+    try:
+        return with_new_manifest(replace(patched, merges=release.merges), manifest, written, live_patch)
+    except (LookupError, TypeError, ValueError) as error:
+        message = f"cannot patch {patch.reference}: a path was not found in the live object"
+        raise PatchPathError(message, hint="Correct the path, or add its parent first.") from error
 
 
 def _with_patch(
@@ -248,12 +284,7 @@ def _with_patch(
         raise UsageError(message, hint="Edit the manifest instead.")
     for target, obj in zip(indexes, new_objects, strict=True):
         check_workload(objects[target], obj, failure)
-        old = objects[target].metadata  # its name may be generated
-        marks = {
-            key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS, HELM_ACTION) if key in old.annotations
-        }
-        metadata = replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
-        objects[target] = with_dry_run_of(objects[target], replace(obj, metadata=metadata))
+        objects[target] = with_marks_of(objects[target], obj)
     documents[position] = replace(document, data=data, patches=(*document.patches, (patch.place, document.data)))
     return replace(
         release,

@@ -5,6 +5,7 @@ from tests.support.check_cases import (
     charts,
     controllers,
     disruptions,
+    merges,
     motion,
     nodes,
     pools,
@@ -20,6 +21,7 @@ CASES = (
     | charts.CASES
     | controllers.CASES
     | disruptions.CASES
+    | merges.CASES
     | motion.CASES
     | nodes.CASES
     | pools.CASES

@@ -129,9 +129,8 @@ class ChartRunner:
             return ask(rendered, replace(question, pruned=variant.pruned), state, progress)
 
         def ask_briefly(variant: Variant) -> ScenarioRun:
-            without_fixes = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
             try:
-                return ask_variant(variant, without_fixes, SILENT)
+                return ask_variant(variant, cluster.without_fixes(), SILENT)
             except KschedError as error:
                 return ScenarioRun(scenario_error_result(scenario, error))
 

@@ -23,10 +23,7 @@ from kschedctl.workloads.release import is_hook
 def as_applied_by_helm(manifests: ManifestSet, chart: RenderedChart, cluster: Cluster) -> ManifestSet:
     """Return the manifests with Helm's action, and with the objects of other kinds that it deletes."""
     if chart.stored.strip():
-        stored = RenderedManifests("helm get manifest")
-        stored.content = chart.stored
-        namespace = DefaultNamespace(chart.run.namespace)
-        previous = load_manifests([stored], namespace=namespace, pod_templates=cluster.pod_templates)
+        previous = stored_release(chart, cluster)
         manifests = with_unchanged_resources(previous, manifests, cluster.objects)
         hooks = (obj for obj in manifests.skipped_objects if is_hook(record_of(obj)))  # no manifest stores them
         manifests = replace(manifests, base_objects=[*previous.skipped_objects, *hooks])
@@ -34,6 +31,14 @@ def as_applied_by_helm(manifests: ManifestSet, chart: RenderedChart, cluster: Cl
         manifests = replace(manifests, base_objects=[*manifests.skipped_objects, *dropped])
     objects = (_with_annotation(obj, HELM_ACTION, chart.run.action) for obj in manifests.objects)
     return replace(manifests, objects=tuple(objects), helm=chart.run)
+
+
+def stored_release(chart: RenderedChart, cluster: Cluster) -> ManifestSet:
+    """Read the manifest of the revision that Helm upgrades."""
+    stored = RenderedManifests("helm get manifest")
+    stored.content = chart.stored
+    namespace = DefaultNamespace(chart.run.namespace)
+    return load_manifests([stored], namespace=namespace, pod_templates=cluster.pod_templates)
 
 
 def _dropped_names(chart: RenderedChart) -> Iterator[SkippedObject]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, cast
 
 from msgspec.structs import replace
 
@@ -11,6 +11,7 @@ from kschedctl.admission.pod_groups import new_group_problems
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -22,7 +23,9 @@ from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.evaluation.candidates import api_version_errors
 from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
 from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads import Workload as AnyWorkload
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import key_of
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change
@@ -65,10 +68,11 @@ def read_manifests(
         raise_all(list(repeated_key_errors(repeating, manifests, cluster.objects)))
     if cluster.omissions.supplied_fields:
         manifests = replace(manifests, objects=tuple(map(cluster.omissions.kept_in, manifests.objects)))
-    if paths and (cluster.patches or changes):
+    manifests = _merged_into_cluster(manifests, cluster, paths, manifests if is_base else base)
+    if paths and (cluster.patches or cluster.deletions or changes):
         from kschedctl.whatif.changes.object_changes import with_patches  # slow to import
 
-        manifests = with_patches(manifests, (*cluster.patches, *changes), pod_templates)
+        manifests = with_patches(manifests, (*cluster.deletions, *cluster.patches, *changes), pod_templates)
     raise_all(api_version_errors(manifests))
     raise_all(list(_invalid_workload_errors(manifests)))
     manifests = with_referenced_templates(manifests, cluster.objects)
@@ -97,6 +101,24 @@ def read_manifests(
     return manifests
 
 
+def _merged_into_cluster(
+    manifests: ManifestSet, cluster: Cluster, paths: Sequence[str], base: ManifestSet | None
+) -> ManifestSet:
+    """Return the manifests as the API server would store them, if the input shows how their tool merges them."""
+    chart = next((path for path in paths if isinstance(path, RenderedChart)), None)
+    kinds = set(map(type, manifests.objects)) - {Pod}
+    names = {obj.metadata.name for obj in manifests.objects}
+    namesakes = [obj for obj in cluster.objects if type(obj) in kinds and obj.metadata.name in names] if kinds else []
+    is_stored = chart is not None and bool(chart.stored.strip())
+    if not (is_stored or any(obj.metadata.kschedctl_ownership for obj in namesakes)):
+        return manifests
+    from kschedctl.operations.shared.inputs.helm_output import stored_release  # a new object needs neither
+    from kschedctl.whatif.changes.merges import with_merges
+
+    previous = stored_release(chart, cluster) if chart and is_stored else base
+    return with_merges(replace(manifests, helm=chart.run if chart else None), namesakes, previous, is_stored=is_stored)
+
+
 def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
     """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
     version = cluster.scheduler.version
@@ -108,8 +130,11 @@ def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
         if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
             from kschedctl.admission.validation.workloads import workload_problems
 
+            merge = manifest_set.merges.get(key_of(obj))
             for problem in workload_problems(obj):
-                yield _rejection_error(obj, problem, place)
+                # If only the merge is invalid, the input is not. Admission reports that.
+                if merge is None or problem in workload_problems(cast("AnyWorkload", merge.manifest)):
+                    yield _rejection_error(obj, problem, place)
 
 
 def _rejection_error(obj: TopLevel, problem: FieldProblem, place: Place) -> InputError:

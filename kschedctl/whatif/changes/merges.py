@@ -1,0 +1,220 @@
+"""Merge the manifests of a release into their live objects, so that all later steps see what would be stored."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import NAMESPACE_NAME_LABEL
+from kschedctl.admission.validation.value_types import validate_value_types
+from kschedctl.apiserver.apply_method import ApplyMethod, ApplyMethods
+from kschedctl.apiserver.invalid_merges import unusable_values
+from kschedctl.objects.apps import Job
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import Operation, apply_patch
+from kschedctl.objects.manifest_spec import with_dry_run_of
+from kschedctl.objects.meta import FieldOwnership, TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.products.deploy_tools import DEPLOY_TOOLS, RELEASE_LABEL
+from kschedctl.sources.applied_fields import mergeable_fields
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.changes.decoding import decode_manifest
+from kschedctl.whatif.changes.known_fields import known_document
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet, with_marks_of
+from kschedctl.workloads.merge.documents import Merge, merge_documents
+from kschedctl.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
+from kschedctl.workloads.release import Release
+from kschedctl.workloads.workload import key_of
+
+_NEVER_MERGED: Final = (Pod, Node, PersistentVolume, PersistentVolumeClaim)
+"""A Node's manifest describes a whole machine. The others hardly can change, and have their own rules for that."""
+_TOOL_LABELS: Final = frozenset(
+    {
+        NAMESPACE_NAME_LABEL,
+        RELEASE_LABEL,
+        *(label for tool in DEPLOY_TOOLS for label in tool.added_metadata.get("labels", ())),
+    }
+)
+"""A tool or the API server adds them to every Namespace, so their absence from a file removes nothing."""
+
+
+def with_merges(
+    release: ManifestSet, live_objects: Iterable[TopLevel], previous: ManifestSet | None, *, is_stored: bool = False
+) -> ManifestSet:
+    """Return a release with the merged objects, for those manifests whose deploy tool the input shows.
+
+    Args:
+        release: The manifests as written.
+        live_objects: The cluster's objects.
+        previous: The revision that Helm upgrades, if it is known.
+        is_stored: Whether that is Helm's own record, and not a base revision.
+    """
+    steps = Release(release.objects, live_objects)
+    methods = ApplyMethods(release, steps)
+    documents = release.documents_by_id()
+    previous_documents = _documents_by_key(previous) if previous else {}
+    merges: dict[WorkloadKey, Merge] = {}
+    edits: dict[WorkloadKey, Merge] = {}
+    for manifest in steps.resources:
+        live = steps.live_object(manifest)
+        written = documents.get(id(manifest))
+        if live is None or written is None or type(live) is not type(manifest) or steps.recreates(manifest):
+            continue
+        key = key_of(manifest)
+        earlier = PreviousManifest(previous_documents[key], is_stored) if key in previous_documents else None
+        if merge := _merge_of(manifest, written, live, methods.of_object(manifest), earlier):
+            (edits if _is_edit(manifest, live) else merges)[key] = merge
+    return with_results(replace(release, edits=edits), merges)
+
+
+def applied_alone(
+    manifest: TopLevel, written: Mapping[str, Any], live: TopLevel
+) -> tuple[TopLevel, Mapping[str, Any]]:
+    """Return the merged object and its document, for a manifest that belongs to no release."""
+    method = ApplyMethods(ManifestSet(), Release([manifest], [live])).of_object(manifest)
+    merge = None if _is_edit(manifest, live) else _merge_of(manifest, written, live, method)
+    return (manifest, written) if merge is None else (merged_object(merge), merge.merged)
+
+
+def _is_edit(manifest: TopLevel, live: TopLevel) -> bool:
+    """Return whether a manifest was exported from the cluster, so that it omits only what its author has removed."""
+    return bool(live.metadata.uid) and manifest.metadata.uid == live.metadata.uid
+
+
+def _documents_by_key(manifests: ManifestSet) -> dict[WorkloadKey, Mapping[str, Any]]:
+    documents = manifests.documents_by_id()
+    by_key = {key_of(obj): documents[id(obj)] for obj in manifests.objects if id(obj) in documents}
+    return by_key | {key: merge.written for key, merge in manifests.merges.items()}
+
+
+def _merge_of(
+    manifest: TopLevel,
+    written: Mapping[str, Any],
+    live: TopLevel,
+    method: ApplyMethod,
+    previous: PreviousManifest | None = None,
+) -> Merge | None:
+    """Return what an apply makes of one live object, or None if the input does not show that."""
+    ownership = live.metadata.kschedctl_ownership
+    if isinstance(live, _NEVER_MERGED) or not (ownership or (previous and previous.is_stored)):
+        return None
+    document = known_document(live, {})
+    if document["apiVersion"] != written["apiVersion"] or any(validate_value_types(written)):
+        return None
+    fields = _live_fields(live, document)
+    history = apply_history(
+        method.applier, ownership, fields, written["apiVersion"], previous, is_server_side=bool(method.is_server_side)
+    )
+    if history is None:
+        return None
+    if method.replaces:
+        history = ApplyHistory(method.applier, Strategy.REPLACE)
+    # The copy separates YAML aliases, and gives every key the type that it has on the way to the API server.
+    return merge_documents(manifest, json.loads(json.dumps(written)), fields, history)
+
+
+def _live_fields(live: TopLevel, document: Mapping[str, Any]) -> dict[str, Any]:
+    fields = mergeable_fields(type(live), json.loads(json.dumps(document), object_hook=_with_some_profile))
+    if isinstance(live, Job):  # It cannot change, and has the labels that the API server generates.
+        fields.get("spec", {}).pop("template", None)
+    return fields
+
+
+def _with_some_profile(fields: dict[str, Any]) -> dict[str, Any]:
+    """Complete a seccomp or AppArmor profile. The input keeps only its type, which alone is invalid."""
+    return fields | {"localhostProfile": "unknown"} if fields == {"type": "Localhost"} else fields
+
+
+def merged_object(merge: Merge) -> TopLevel:
+    """Decode the result of a merge. One that cannot be simulated is refused by admission, so the manifest stands in.
+
+    Raises:
+        UsageError: It is malformed.
+    """
+    manifest = merge.manifest
+    if merge.merged is not merge.written and not any(unusable_values(type(manifest), merge.merged)):
+        [decoded] = decode_manifest(merge.merged, f"cannot apply {key_of(manifest).in_words}").objects
+        # Loading has given the manifest its namespace and our own annotations.
+        annotations = decoded.metadata.annotations | manifest.metadata.annotations
+        metadata = replace(manifest.metadata, labels=decoded.metadata.labels, annotations=annotations)
+        manifest = with_dry_run_of(manifest, replace(decoded, metadata=metadata))
+    return _whole_namespace(manifest, merge) if isinstance(manifest, Namespace) else manifest
+
+
+def _whole_namespace(namespace: Namespace, merge: Merge) -> Namespace:
+    """Give it an ownership, as a live one has, which tells `applied_namespace` that it omits nothing."""
+    live_labels = mapping_at(merge.live, "metadata", "labels")
+    labels = {key: value for key, value in live_labels.items() if key in _TOOL_LABELS} | namespace.metadata.labels
+    ownership = FieldOwnership(manager=merge.history.tool.manager)
+    return replace(namespace, metadata=replace(namespace.metadata, labels=labels, kschedctl_ownership=ownership))
+
+
+def with_new_manifest(
+    release: ManifestSet, manifest: TopLevel, written: Mapping[str, Any], live_patch: Sequence[Operation]
+) -> ManifestSet:
+    """Merge an object again, after a patch of its manifest and one of the live object.
+
+    Raises:
+        LookupError: A path of `live_patch` does not exist.
+    """
+    key = key_of(manifest)
+    if edit := release.edits.get(key):
+        edit = merge_documents(manifest, written, edit.live, edit.history)
+        return replace(release, edits={**release.edits, key: edit})
+    merge = release.merges[key]
+    live = apply_patch(merge.live, live_patch)
+    return with_results(release, {key: merge_documents(manifest, written, live, merge.history)})
+
+
+def with_results(release: ManifestSet, merges: Mapping[WorkloadKey, Merge]) -> ManifestSet:
+    """Return a release whose objects and documents are the results of some merges."""
+    results = {key: (merged_object(merge), merge.merged) for key, merge in merges.items()}
+    return _with_objects(replace(release, merges={**release.merges, **merges}), results)
+
+
+def without_merges(release: ManifestSet, keys: Iterable[WorkloadKey]) -> ManifestSet:
+    """Return a release that creates some of its objects, because the live ones are deleted first."""
+    undone = {key: release.merges[key] for key in keys if key in release.merges}
+    merges = {key: merge for key, merge in release.merges.items() if key not in undone}
+    current = {key_of(obj): obj for obj in release.objects}
+    results = {
+        key: (with_marks_of(current[key], merge.manifest), merge.written)
+        for key, merge in undone.items()
+        if key in current
+    }
+    return _with_objects(replace(release, merges=merges), results)
+
+
+def with_other_outcomes(release: ManifestSet, keys: Iterable[WorkloadKey]) -> ManifestSet:
+    """Return a release in which some objects have the less likely outcome: of a doubtful merge, or of an edit."""
+    current = {key_of(obj): obj for obj in release.objects}
+    merges = {}
+    for key in keys:
+        merge = release.merges.get(key) or release.edits[key]
+        manifest = with_marks_of(current[key], merge.manifest)
+        is_reversed = key in release.merges
+        merges[key] = merge_documents(manifest, merge.written, merge.live, merge.history, reverses_doubts=is_reversed)
+    edits = {key: edit for key, edit in release.edits.items() if key not in merges}
+    return with_results(replace(release, edits=edits), merges)
+
+
+def _with_objects(
+    release: ManifestSet, results: Mapping[WorkloadKey, tuple[TopLevel, Mapping[str, Any]]]
+) -> ManifestSet:
+    """Replace some objects and their documents. Of several manifests of one object, the last one counts."""
+    if not results or release.raw_input is None:
+        return release
+    indexes = {key_of(obj): index for index, obj in enumerate(release.objects)}
+    by_index = {indexes[key]: result for key, result in results.items() if key in indexes}
+    objects = tuple(by_index[index][0] if index in by_index else obj for index, obj in enumerate(release.objects))
+    documents = []
+    for document in release.raw_input.documents:
+        result = by_index.get(document.object_indexes[0]) if document.object_indexes else None
+        documents.append(document if result is None else replace(document, data=result[1]))
+    return replace(release, objects=objects, raw_input=replace(release.raw_input, documents=tuple(documents)))

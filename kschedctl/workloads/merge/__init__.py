@@ -1,0 +1,6 @@
+"""The object that the API server stores when a manifest is applied to a live one.
+
+- `history` says what the deploy tool has applied before, as far as the input shows it.
+- `documents` merges a manifest into the live fields, as that tool and the API server do.
+- `stored_object` adds what every write keeps, even if the input shows no tool.
+"""
