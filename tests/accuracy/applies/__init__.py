@@ -1,0 +1,1 @@
+"""Compare merges with what kubectl, Helm and a real API server store."""
