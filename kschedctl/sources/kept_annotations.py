@@ -15,6 +15,7 @@ from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
 from kschedctl.products.deploy_tools import LIVE_ANNOTATIONS, RELEASE_NAME, RELEASE_NAMESPACE
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
 from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
+from kschedctl.products.rollout_controllers import REVISION_ANNOTATIONS
 from kschedctl.products.scaling_annotations import SCALING_SWITCHES
 from kschedctl.products.sidecar_injectors import INJECTION_ANNOTATIONS
 
@@ -28,7 +29,7 @@ KEPT_ANNOTATIONS = frozenset(
         *(DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED),
         *(NODE_GROUP_ANNOTATION, *MACHINE_ANNOTATIONS),
         "controller.kubernetes.io/pod-deletion-cost",
-        "deployment.kubernetes.io/revision",
+        *("deployment.kubernetes.io/revision", *REVISION_ANNOTATIONS),
         "deprecated.daemonset.template.generation",
         "helm.sh/hook",
         "karpenter.sh/disruption-cost",
@@ -61,7 +62,7 @@ KEPT_ANNOTATIONS = frozenset(
 """Annotations that kschedctl itself reads."""
 _RECORDS: Final = (
     "argocd.argoproj.io/tracking-id",
-    "deployment.kubernetes.io/revision",
+    *("deployment.kubernetes.io/revision", *REVISION_ANNOTATIONS),
     "deprecated.daemonset.template.generation",
     "helm.sh/hook",
     "kubectl.kubernetes.io/restartedAt",

@@ -5,6 +5,7 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.input_files import write_list
 from tests.support.moving_clusters import NODES, ask
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -58,6 +59,14 @@ def test_timeout_is_reported(command, message):
 )
 def test_other_states_pass(cluster):
     assert ask("explain --strict-caveats", cluster)["verdict"] == "yes"
+
+
+def test_snapshot_keeps_the_revisions_that_show_a_rollback():
+    replica_sets = [*replica_set("web-old", 1, 600, revision=3), *replica_set("web-new", 0, 20, revision=2)]
+    dump = write_list("dump.json", [*NODES, *replica_sets, aborted()])
+    cli.run("snapshot", "convert", dump, "--to", "snapshot", "-o", "snapshot.json")
+
+    assert cli.run("explain", "-c", "snapshot.json").exit_code == 0
 
 
 def test_abort_without_a_message_is_unknown():
