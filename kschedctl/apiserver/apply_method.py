@@ -45,8 +45,15 @@ class ApplyMethods:
 
     def of_object(self, manifest: TopLevel) -> ApplyMethod:
         """Return the method for a manifest of a simulated kind."""
-        method = self._decide(_marks(manifest.metadata), self._release.live_object(manifest))
-        return replace(method, replaces=self._release.has_option(manifest, Option.REPLACE))
+        marks = _marks(manifest.metadata)
+        live = self._release.live_object(manifest)
+        method = self._decide(marks, live)
+        is_replaced = self._release.has_option(manifest, Option.REPLACE)
+        if (setting := method.applier.setting) and setting.replacing_value:
+            resource = self._resource(setting, {**(_marks(live.metadata) if live else {}), **marks})
+            values = [item.text for item in resource.at(setting.path).items] if resource else []
+            is_replaced |= setting.replacing_value in values
+        return replace(method, replaces=is_replaced)
 
     def of_document(self, document: Mapping[str, Any]) -> ApplyMethod:
         """Return the method for a manifest of another kind, whose live object the input does not have."""

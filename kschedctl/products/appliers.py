@@ -20,6 +20,7 @@ class ApplySetting(ProductFact, frozen=True, kw_only=True):
         choices: For each value, by precedence, whether it means a server-side apply.
         default: The same for a resource without such a value. None if the tool's version or history decides.
         annotation: The annotation in which a single object can list those values too.
+        replacing_value: The value with which the objects overwrite the live ones, if there is one.
     """
 
     kind: str
@@ -30,6 +31,7 @@ class ApplySetting(ProductFact, frozen=True, kw_only=True):
     choices: Mapping[str | bool, bool]
     default: bool | None = None
     annotation: str = ""
+    replacing_value: str = ""
 
 
 class Applier(ProductFact, frozen=True, kw_only=True):
@@ -142,6 +144,7 @@ APPLIERS: Final = (
             choices={"Replace=true": False, "ServerSideApply=false": False, "ServerSideApply=true": True},
             default=False,
             annotation="argocd.argoproj.io/sync-options",
+            replacing_value="Replace=true",
         ),
     ),
     HELM_CLI,

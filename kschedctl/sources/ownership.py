@@ -14,6 +14,7 @@ from kschedctl.products.appliers import KUBECTL
 from kschedctl.sources.applied_fields import field_digest, foreign_fields, mergeable_fields, unapplied_fields
 from kschedctl.sources.field_managers import ownership_of, tool_entries
 from kschedctl.sources.kept_annotations import LAST_APPLIED
+from kschedctl.sources.untyped_data import mapping_at
 
 
 def summarize_ownership(obj: TopLevel, source: Mapping[str, Any]) -> FieldOwnership | None:
@@ -27,7 +28,7 @@ def summarize_ownership(obj: TopLevel, source: Mapping[str, Any]) -> FieldOwners
     last_applied = _last_applied(obj, document["apiVersion"])
     if ownership is None and last_applied is None:
         return None
-    ownership = ownership or FieldOwnership()
+    ownership = ownership or FieldOwnership(manager=_annotator(document))
     fields = mergeable_fields(type(obj), document)
     own_entries, other_entries = tool_entries(document)
     if last_applied is not None:
@@ -49,6 +50,14 @@ def _last_applied(obj: TopLevel, api_version: str) -> Mapping[str, Any] | None:
     if not isinstance(manifest, dict) or not _has_same_fields(manifest.get("apiVersion"), api_version):
         return None
     return manifest | {"apiVersion": api_version}
+
+
+def _annotator(document: Mapping[str, Any]) -> str:
+    """Return the unknown program that writes the last-applied configuration, if `managedFields` show one."""
+    for entry in document["metadata"].get("managedFields") or ():
+        if f"f:{LAST_APPLIED}" in mapping_at(entry, "fieldsV1", "f:metadata", "f:annotations"):
+            return str(entry.get("manager") or "")
+    return ""
 
 
 def _has_same_fields(written_version: object, read_version: str) -> bool:

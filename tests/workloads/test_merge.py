@@ -177,6 +177,16 @@ def test_replacing_sync_keeps_nothing():
     assert (release.objects[0].spec.replicas, requests_of(release)) == (1, {"cpu": "1"})
 
 
+@pytest.mark.parametrize(("options", "stays"), [(["Replace=true"], False), (["Prune=false"], True)])
+def test_application_can_replace_all_its_objects(options, stays):
+    spec = {"syncPolicy": {"syncOptions": options}}
+    application = m.manifest("argoproj.io/v1alpha1", "Application", "shop", "argocd", spec=spec)
+
+    release = release_for(edited(deployed(WEB, "argo"), MEMORY), m.as_list([WEB, application]))
+
+    assert ("memory" in requests_of(release)) == stays
+
+
 @pytest.mark.parametrize(
     "live",
     [

@@ -90,8 +90,11 @@ def _never_pruned(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
     keys = []
     for manifest in steps.resources:
         live = steps.live_object(manifest)
-        ownership = live and live.metadata.kschedctl_ownership
-        if not (live and ownership and (ownership.manager == KUBECTL.manager or ownership.unapplied is not None)):
+        ownership = live.metadata.kschedctl_ownership if live else None
+        if live is None or ownership is None:
+            continue
+        # Without `managedFields`, the last-applied configuration is taken for kubectl's.
+        if ownership.manager != KUBECTL.manager and (ownership.manager or ownership.unapplied is None):
             continue
         is_marked = any(mark.label in live.metadata.labels for mark in PRUNING_MARKS)
         if methods.of_object(manifest).applier is KUBECTL and not is_marked:

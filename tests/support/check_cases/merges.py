@@ -1,5 +1,6 @@
 """Cases for the checks of what an apply keeps, drops or leaves in place."""
 
+from kschedctl.sources.kept_annotations import LAST_APPLIED
 from tests.support import manifests as m
 from tests.support.applied_objects import deployed, edited, in_container, in_pod, marked, scaled
 from tests.support.cases import patched, web
@@ -57,11 +58,15 @@ def renaming(cpu, tool="apply", live_metadata=None):
     return case
 
 
+ANNOTATION = {"f:metadata": {"f:annotations": {f"f:{LAST_APPLIED}": {}}}}
+OTHER_PROGRAM = {"managedFields": [{"manager": "terraform-provider-kubectl", "fieldsV1": ANNOTATION}]}
 CASES["not-pruned"] = {
     "needs the room": (UNKNOWN, renaming(3000)),
     "fits beside it": (NOTHING, renaming(500)),
     "Helm": (NOTHING, renaming(3000, "helm3")),
     "Argo CD": (NOTHING, renaming(3000, "argo")),
     "ApplySet": (NOTHING, renaming(3000, live_metadata={"labels": {"applyset.kubernetes.io/part-of": "applyset-1"}})),
+    "no managed fields": (UNKNOWN, renaming(3000, live_metadata={"managedFields": None})),
+    "another program that applies": (NOTHING, renaming(3000, live_metadata=OTHER_PROGRAM)),
     "unknown tool": (NOTHING, renaming(3000, "terraform")),
 }
