@@ -155,8 +155,4 @@ PRUNING_MARKS: Final = (
     PruningMark(
         source="kubernetes/kubectl v0.34.3: pkg/cmd/apply/applyset.go", label="applyset.kubernetes.io/part-of"
     ),
-    PruningMark(source="grafana/tanka: pkg/process/process.go", label="tanka.dev/environment"),
-    PruningMark(
-        source="kubernetes/kubernetes: cluster/addons/addon-manager/README.md", label="addonmanager.kubernetes.io/mode"
-    ),
 )
