@@ -78,10 +78,7 @@ def measure_fragmentation(
     running_counts = {tuple(size.requests.items()): size.pods for size in common_pod_sizes}
     pending_counts = {tuple(size.requests.items()): size.pods for size in pending_sizes}
     schedulable_nodes = [node for node in node_capacities if node.is_open]
-    capacity_before = {
-        node.name: replace(node, after=node.before) for node in node_capacities if node.before is not None
-    }
-    free_before = _free_amount_lookup([node for node in capacity_before.values() if node.is_open])
+    free_before = _free_amount_lookup(_schedulable_before(node_capacities))
     free_after = _free_amount_lookup(schedulable_nodes)
     return Fragmentation(
         sizes=[
@@ -91,7 +88,7 @@ def measure_fragmentation(
             for size in pending_counts | running_counts
         ],
         groups=[
-            _group_capacity(group_by, group_name, member_nodes, capacity_before)
+            _group_capacity(group_by, group_name, member_nodes)
             for group_by, group_key in _GROUP_KEY_FUNCTIONS.items()
             for group_name, member_nodes in _group_nodes(node_capacities, group_key)
             if group_by == "cluster" or len(member_nodes) < len(node_capacities)
@@ -126,24 +123,32 @@ def _group_nodes(
     return sorted(nodes_by_group.items())
 
 
-def _group_capacity(
-    group_by: _GroupBy, group_name: str, node_capacities: Sequence[NodeRoom], capacity_before: Mapping[str, NodeRoom]
-) -> GroupRoom:
-    schedulable_nodes = [node for node in node_capacities if node.is_open]
-    earlier_nodes = (capacity_before.get(node.name) for node in node_capacities)
-    schedulable_before = [node for node in earlier_nodes if node is not None and node.is_open]
+def _schedulable_before(node_capacities: Sequence[NodeRoom]) -> list[NodeRoom]:
+    """Return the schedulable nodes that existed before the simulation, with their requests of that time as `after`."""
+    rewound_nodes = (replace(node, after=node.before) for node in node_capacities)
+    return [node for node in rewound_nodes if node.is_open]
+
+
+def _group_capacity(group_by: _GroupBy, group_name: str, node_capacities: Sequence[NodeRoom]) -> GroupRoom:
+    """Sum up the schedulable nodes of a group, before and after the simulation."""
+    nodes_before = _schedulable_before(node_capacities)
+    nodes_after = [node for node in node_capacities if node.is_open]
     resource_names = dict.fromkeys(resource for node in node_capacities for resource in node.allocatable)
     return GroupRoom(
         by=group_by,
         name=group_name,
-        nodes=len(schedulable_nodes),
-        allocatable=sum_by_key(node.allocatable for node in schedulable_nodes),
-        allocatable_before=sum_by_key(node.allocatable for node in schedulable_before),
-        before=sum_by_key(node.after or {} for node in schedulable_before),
-        after=sum_by_key(node.after or {} for node in schedulable_nodes),
-        stranded_before=_stranded_by_resource(resource_names, schedulable_before),
-        stranded=_stranded_by_resource(resource_names, schedulable_nodes),
+        nodes=len(nodes_after),
+        allocatable=sum_by_key(node.allocatable for node in nodes_after),
+        allocatable_before=sum_by_key(node.allocatable for node in nodes_before),
+        before=_total_requests(nodes_before),
+        after=_total_requests(nodes_after),
+        stranded_before=_stranded_by_resource(resource_names, nodes_before),
+        stranded=_stranded_by_resource(resource_names, nodes_after),
     )
+
+
+def _total_requests(node_capacities: Sequence[NodeRoom]) -> dict[str, int]:
+    return sum_by_key(node.after or {} for node in node_capacities)
 
 
 def _stranded_by_resource(resource_names: Iterable[str], node_capacities: Sequence[NodeRoom]) -> dict[str, int]:
