@@ -125,7 +125,7 @@ def simulate(
 ) -> int:
     """Apply manifests and changes, then schedule all pending pods.
 
-    Manifests are applied first, then the changes in command-line order. A manifest replaces an existing
+    Manifests are applied first, then the changes in command-line order. A manifest updates an existing
     workload of the same name. The real cluster is never modified.
 
     Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error. With --strict-caveats, an uncertain result
