@@ -47,6 +47,37 @@ class Prominence(Enum):
     """A note about a loss that the user must know of before acting. Every view has it below the headline."""
 
 
+class Excuse(Enum):
+    """When a gate ignores a finding because its baseline, the base revision or the unchanged cluster, has it too.
+
+    Each kind after `SHARED` says how it differs from that one.
+    """
+
+    NEVER = auto()
+    SHARED = auto()
+    """If the baseline has it for the same objects, and the change has no part in it."""
+    GAP_IN_TEST = auto()
+    """An unknown about the input or the options. It weakens both results, so it counts wherever the change acts."""
+    WHOLE_CLUSTER = auto()
+    """It names no object, and is still about the cluster and not a gap in the test."""
+    STOPS_HELM = auto()
+    """Every upgrade of its Helm release may fail with it, so it counts for any change to that release."""
+    DRIFT = auto()
+    """It arose after the base revision was deployed, and stops the next apply. Only Helm applies releases apart."""
+    REFERENCE = auto()
+    """If it is an unknown about unchanged objects, a chart has them in the wrong phase, which stops Helm."""
+    LACK_OF_PODS = auto()
+    """An unknown about a workload that lacks pods today. Once it is excused, Helm may still wait for those."""
+    RECORDED_FAILURE = auto()
+    """The failure of a running pod. It is excused like a blocker, even if a release may repair it."""
+    LATER_FAILURE = auto()
+    """The simulated failure of later pods. It is excused like a blocker if the baseline has the very same."""
+    CUT_SEARCH = auto()
+    """The baseline is not repeated in other orders of events, so it is taken to have it if nothing changes."""
+    RACE = auto()
+    """Like `CUT_SEARCH`, but a result and not a gap in the test."""
+
+
 def unknown_if(affects_verdict: bool) -> Weight:
     """Return the weight of an assumption, given whether the verdict depends on it."""
     return Weight.UNKNOWN if affects_verdict else Weight.NOTE
@@ -75,6 +106,7 @@ class CheckDefinition(Struct, frozen=True):
         can_change: Which answer its unknowns could reverse, unless the evidence for one says otherwise.
         is_about_contents: Whether it names an object for a failure of what that deploys, and not of its own manifest.
         narrower_id: An id that accepts this finding, but not all others with its `id`.
+        excuse: When a gate ignores its blockers and unknowns.
     """
 
     id: str
@@ -91,6 +123,7 @@ class CheckDefinition(Struct, frozen=True):
     can_change: ChangeableAnswer = "both"
     is_about_contents: bool = False
     narrower_id: str = ""
+    excuse: Excuse = Excuse.NEVER
 
     @property
     def accepting_ids(self) -> set[str]:

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.finding import ChangeableAnswer, CheckDefinition, Finding, Prominence, Weight
+from kschedctl.findings.finding import ChangeableAnswer, CheckDefinition, Excuse, Finding, Prominence, Weight
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, SinglePod, Subject
 from kschedctl.simulation.stages import BlockCode, Stage
 
@@ -72,6 +72,7 @@ def register(
     prominence: Prominence = Prominence.NORMAL,
     can_change: ChangeableAnswer = "both",
     is_about_contents: bool = False,
+    excuse: Excuse = Excuse.NEVER,
 ) -> CheckDefinition:
     """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
@@ -89,6 +90,7 @@ def register(
         prominence,
         can_change,
         is_about_contents,
+        excuse=excuse,
     )
     return check
 
@@ -130,6 +132,12 @@ def prominence_of(check_id: str) -> Prominence:
     """Return the prominence of a check. A saved report may have an id that this release does not know."""
     check = _CHECKS.get(check_id) or all_checks().get(check_id)
     return check.prominence if check else Prominence.NORMAL
+
+
+def excuse_of(check_id: str) -> Excuse:
+    """Return when a gate ignores the findings of a check. A failure of the simulation itself has no check."""
+    check = _CHECKS.get(check_id) or all_checks().get(check_id)
+    return check.excuse if check else Excuse.NEVER
 
 
 def run_checks(*subjects: Subject) -> list[Finding]:

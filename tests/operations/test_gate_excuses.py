@@ -2,6 +2,11 @@
 
 import pytest
 
+from kschedctl.findings import registry
+from kschedctl.findings.finding import Excuse, Weight
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support.pull_requests import CONFIG_MAP, NODES, STUCK, SYSTEM, app, resource
 
@@ -103,3 +108,19 @@ def test_failing_workload_that_the_cluster_never_ran_gets_a_note(gate):
 
     weights = {caveat["code"]: caveat["weight"] for caveat in result["simulation"]["cluster"]["caveats"]}
     assert (done.code, weights["base-not-deployed"]) == (0, "note")
+
+
+@pytest.mark.parametrize(("weight", "code"), [(Weight.BLOCKER, 1), (Weight.UNKNOWN, 2)])
+@pytest.mark.parametrize("declared", [{}, {"excuse": Excuse.SHARED}])
+def test_only_a_check_that_declares_it_is_excused(gate, monkeypatch, weight, code, declared):
+    monkeypatch.setattr(registry, "_CHECKS", dict(registry.all_checks()))
+    monkeypatch.setattr(registry, "_RUNNERS", {subject: [*runners] for subject, runners in registry._RUNNERS.items()})
+    check = registry.register("toy", Stage.START, weight, "A toy.", "a toy objects", **declared)
+
+    @registry.runs_on(SettledCluster)
+    def toys(_):
+        yield check.finding("web is a toy", [WorkloadKey("Deployment", m.NAMESPACE, "web")])
+
+    done, _ = gate([app("web")], [app("web"), OTHER], "--strict-caveats", "--no-fixes")
+
+    assert done.code == (0 if declared else code)

@@ -16,7 +16,7 @@ from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
-from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if
+from kschedctl.findings.finding import CheckDefinition, Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.recreation import with_orphaning_deletion, with_recreation
 from kschedctl.findings.refusal_words import Refusal
 from kschedctl.findings.registry import register, registered_check, runs_on
@@ -44,6 +44,7 @@ APPLY_REJECTED = register(
     "The API server would reject a manifest, for an invalid or immutable field, a quota or a LimitRange.",
     "the API server would reject {}",
     "Correct the field that the error names",
+    excuse=Excuse.STOPS_HELM,
 )
 APPLY_CONFLICT = register(
     "apply-conflict",
@@ -55,6 +56,7 @@ APPLY_CONFLICT = register(
     "Give the field its live value in the manifest, or deploy with --force-conflicts",
     alternative="Leave the field out. To overwrite it, deploy with --force-conflicts and use --allow-caveat "
     "apply-conflict",
+    excuse=Excuse.DRIFT,
 )
 APPLY_MAY_FAIL = register(
     "apply-may-fail",
@@ -64,6 +66,7 @@ APPLY_MAY_FAIL = register(
     "tool's kind of apply rejects that.",
     "the API server may reject {}",
     "Remove the entry or the field that the error names",
+    excuse=Excuse.SHARED,
 )
 NAMESPACE_MISSING = register(
     "namespace-missing",
@@ -72,6 +75,7 @@ NAMESPACE_MISSING = register(
     "The pod's namespace does not exist. Uncertain if the input is redacted or may lack some Namespaces.",
     "{} does not exist",
     "Correct the namespace's name, or add the Namespace to the manifests",
+    excuse=Excuse.SHARED,
 )
 NAMESPACE_TERMINATING = register(
     "namespace-terminating",
@@ -80,6 +84,7 @@ NAMESPACE_TERMINATING = register(
     "The release creates objects or pods in a namespace that is being deleted.",
     "{} is being deleted",
     "Wait until the namespace is gone and create it again, or use another namespace",
+    excuse=Excuse.SHARED,
 )
 POD_SECURITY = register(
     "pod-security",
@@ -89,6 +94,7 @@ POD_SECURITY = register(
     "none of them, if a webhook or operator may complete them, or if the level is only the default of Talos.",
     "Pod Security would reject the pods of {}",
     "Change the fields that the error lists in the pod template. Or deploy to a namespace that allows such pods",
+    excuse=Excuse.SHARED,
 )
 LIMIT_RANGE_REJECTED = register(
     "limit-range-rejected",
@@ -97,6 +103,7 @@ LIMIT_RANGE_REJECTED = register(
     "A LimitRange's bounds or default limits make the API server reject a workload's new pods.",
     "a LimitRange rejects {}",
     "Give each container requests and limits within the bounds of the LimitRange. Or ask its owner to relax it",
+    excuse=Excuse.SHARED,
 )
 SERVICE_ACCOUNT_MISSING = register(
     "service-account-missing",
@@ -107,6 +114,7 @@ SERVICE_ACCOUNT_MISSING = register(
     "{} was not found",
     "Correct serviceAccountName, or create that ServiceAccount before the pods",
     can_change="yes",
+    excuse=Excuse.REFERENCE,
 )
 RUNTIME_CLASS_MISSING = register(
     "runtime-class-missing",
@@ -116,6 +124,7 @@ RUNTIME_CLASS_MISSING = register(
     "{} does not exist",
     "Correct runtimeClassName, or create that RuntimeClass before the pods",
     asks_for_edit=True,
+    excuse=Excuse.SHARED,
 )
 PRIORITY_CLASS_MISSING = register(
     "priority-class-missing",
@@ -125,6 +134,7 @@ PRIORITY_CLASS_MISSING = register(
     "{} does not exist",
     "Correct priorityClassName, or create that PriorityClass before the release",
     asks_for_edit=True,
+    excuse=Excuse.SHARED,
 )
 PRIORITY_NEEDS_QUOTA = register(
     "priority-needs-quota",
@@ -133,6 +143,7 @@ PRIORITY_NEEDS_QUOTA = register(
     "The platform admits a PriorityClass only under a ResourceQuota. Uncertain if the input may lack the quotas.",
     "the PriorityClass of {} needs a ResourceQuota",
     "Use another PriorityClass, or add a ResourceQuota with a scopeSelector for this one to the namespace",
+    excuse=Excuse.SHARED,
 )
 NAMESPACE_NODE_SELECTOR = register(
     "namespace-node-selector",
@@ -141,6 +152,7 @@ NAMESPACE_NODE_SELECTOR = register(
     "A namespace annotation may add a node selector to new pods.",
     "the cluster may enforce the namespace's node selector",
     "Create a pod there as a dry run. If the output lacks the namespace's labels, this result is right",
+    excuse=Excuse.SHARED,
 )
 ADMISSION_POLICY = register(
     "admission-policy",
@@ -152,6 +164,7 @@ ADMISSION_POLICY = register(
     "Change the object to meet the policy, or ask the policy's owner for an exemption",
     alternative="Ask the policy's owner for an exemption",
     asks_for_edit=True,
+    excuse=Excuse.SHARED,
 )
 ADMISSION_DENIED = register(
     "admission-denied",
@@ -160,6 +173,7 @@ ADMISSION_DENIED = register(
     "Another admission plugin refuses a request, as for a nodeSelector that conflicts with a RuntimeClass.",
     "admission refuses {}",
     "Change the field that the error names, or the rule that it conflicts with",
+    excuse=Excuse.SHARED,
 )
 
 _IF_TOOL_CREATES_NAMESPACE: Final = f"If your deploy tool creates it, use --allow-caveat {NAMESPACE_MISSING.id}"

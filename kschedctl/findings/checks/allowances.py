@@ -20,7 +20,7 @@ from kschedctl.admission.runtime_class import OVERHEAD_WITHOUT_CLASS
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.request import AdmissionRequest, Refused
 from kschedctl.findings.checks.admission import APPLY_REJECTED, write_findings
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, SettledCluster
 from kschedctl.findings.wording import agreeing, title_of, titles_of
@@ -52,6 +52,7 @@ SET_BY_ADMISSION = register(
     "Remove the field, and name a PriorityClass or RuntimeClass that has this value",
     asks_for_edit=True,
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

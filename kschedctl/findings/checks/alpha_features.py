@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.apps import Deployment
@@ -26,6 +26,7 @@ FEATURE_NOT_SIMULATED = register(
     "An alpha feature that is not simulated is enabled or in use.",
     "an alpha feature is not simulated",
     "Check in that feature's documentation whether it affects these pods, or try them in a test cluster",
+    excuse=Excuse.SHARED,
 )
 
 _NOT_SIMULATED: Final = frozenset(feature_name for feature_name, gate in NEWEST.gates.items() if not gate.simulated)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.findings.checks.kinds import KIND_ABSENT, unread_nodes_finding
-from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight, unknown_if
+from kschedctl.findings.finding import CheckDefinition, Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.unread_kinds import uncollected_claim
@@ -63,7 +63,7 @@ _BACKGROUND_NOTES: Final = {
 }
 _RECORDED: Final = {
     **{
-        code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE, step)
+        code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE, step, excuse=Excuse.GAP_IN_TEST)
         for code, (text, step) in _UNKNOWNS.items()
     },
     **{
@@ -83,6 +83,7 @@ _RECORDED: Final = {
         "A handwritten cluster object has a misspelled or misplaced field, which was ignored.",
         "the cluster input has unknown fields",
         "Correct the field in the cluster input",
+        excuse=Excuse.GAP_IN_TEST,
     ),
 }
 """The checks whose findings are recorded in a header while the input is read."""
@@ -100,6 +101,7 @@ NO_PODS = register(
     "the input has no pods",
     EXPORT_STEP,
     prominence=Prominence.GENERAL,
+    excuse=Excuse.SHARED,
 )
 PODS_ON_UNKNOWN_NODES = register(
     "pods-on-unknown-nodes",
@@ -108,6 +110,7 @@ PODS_ON_UNKNOWN_NODES = register(
     "Pods bound to nodes that are not in the input were ignored. A note for an export that has any node.",
     "the input has no nodes",
     EXPORT_STEP,
+    excuse=Excuse.SHARED,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.phrases import as_sentence
@@ -20,6 +20,7 @@ CONTROL_PLANE_STALLED = register(
     "The pods' scheduler or the controller manager does not work. Uncertain unless its Lease proves it.",
     "the control plane does not process new pods",
     "Check that the control plane's components run, and read their logs",
+    excuse=Excuse.SHARED,
 )
 
 

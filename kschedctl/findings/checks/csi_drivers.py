@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.checks.failed_lists import failed_list_findings
 from kschedctl.findings.checks.volumes import PVC_NOT_PROVISIONED
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import ClusterInput, CreatedPods, SettledCluster
@@ -39,6 +39,7 @@ CSI_DRIVER_ABSENT = register(
     "the release has a DaemonSet or a custom resource, which may install the driver.",
     "the pods of {} need a CSI driver that is not installed",
     "Install the driver before the release, or correct its name",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, SettledCluster
 from kschedctl.findings.wording import title_of
@@ -23,6 +23,7 @@ CUSTOM_EDIT = register(
     "an operator may refuse {}",
     "Check in the operator's documentation that it supports this edit",
     alternative="Look in the operator's documentation for another way to make this change",
+    excuse=Excuse.SHARED,
 )
 _MAX_EVIDENCE: Final = 3
 _NODE_LABEL: Final = "kschedctl.dev/may-require-node-label"

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.findings.wording import listed, title_of, titles_of
@@ -33,6 +33,7 @@ KINDS_NOT_EVALUATED = register(
     "The manifests have custom resources whose pods, if any, are not counted.",
     "some custom resources not counted",
     "Describe the pods of each kind in a file for --pod-templates. If a kind creates none, write pods: [] there",
+    excuse=Excuse.SHARED,
 )
 CUSTOM_PODS = register("custom-pods", Stage.CREATE, Weight.NOTE, "Pods were derived from a custom resource.")
 CUSTOM_FIELDS_IGNORED = register(
@@ -42,6 +43,7 @@ CUSTOM_FIELDS_IGNORED = register(
     "A custom resource sets fields that affect its pods but are not simulated.",
     "some custom resource fields ignored",
     "Write the pods that the operator would create as a Deployment, and pass that with -f",
+    excuse=Excuse.SHARED,
 )
 CUSTOM_ROLLOUT = register(
     "custom-rollout",
@@ -50,6 +52,7 @@ CUSTOM_ROLLOUT = register(
     "A running custom resource was updated without its operator's rollout strategy.",
     "an operator decides the rollout",
     "Check in the operator's documentation how many extra pods run during an update",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.cuts import Cut
@@ -17,6 +17,7 @@ NOT_FULLY_CHECKED = register(
     "not everything was simulated",
     "Run this again with the option that lifts the limit",
     can_change="yes",
+    excuse=Excuse.CUT_SEARCH,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster, SinglePod
 from kschedctl.findings.wording import title_of
@@ -44,6 +44,7 @@ DAEMONSET_RUNS_NOWHERE = register(
     "A DaemonSet of the release selects nodes, but taints keep it off all of them.",
     "{} would run on no node",
     "Add a toleration for the taint of its nodes",
+    excuse=Excuse.SHARED,
 )
 NODE_READINESS_ASSUMED = register(
     "node-readiness-assumed",
@@ -52,6 +53,7 @@ NODE_READINESS_ASSUMED = register(
     "NotReady nodes count as Ready once a change gives them a network plugin. A note if no other pod needs them.",
     "the nodes must first become Ready",
     "Apply the change, and check that the nodes become Ready",
+    excuse=Excuse.SHARED,
 )
 _MAX_NAMES: Final = 3
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
-from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SinglePod
 from kschedctl.objects.phrases import format_names, plural
@@ -48,6 +48,7 @@ MADE_UP_NODE = register(
     "An extender returned a node that does not exist. A note if the pod is not bound to it.",
     "the selected node is not in the cluster",
     "Correct the extender, so that it returns only the nodes that it is given",
+    excuse=Excuse.SHARED,
 )
 NODE_NAME_SET = register(
     "node-name-set",
@@ -56,6 +57,7 @@ NODE_NAME_SET = register(
     "The pod sets `spec.nodeName` and bypasses kube-scheduler.",
     "the kubelet decides",
     "Run kschedctl simulate on the same manifest, which applies the kubelet's checks",
+    excuse=Excuse.SHARED,
 )
 PENDING_AHEAD = register(
     "pending-ahead",
@@ -65,6 +67,7 @@ PENDING_AHEAD = register(
     "pending pods are ahead of it",
     "Run kschedctl simulate on the same manifest, which schedules the pending pods first",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.apiserver.apply_method import ApplyMethods
 from kschedctl.findings.checks.admission import APPLY_REJECTED
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import agreeing, title_of, titles_of
@@ -34,6 +34,7 @@ HOOKS_NOT_PHASED = register(
     "A queue replay started hooks or sync waves together with the release.",
     "hooks or waves ran out of order",
     "Run this again without --queue replay and --arrivals, which keeps the order of the release",
+    excuse=Excuse.SHARED,
 )
 WAVE_DEADLOCK = register(
     "wave-deadlock",
@@ -43,6 +44,7 @@ WAVE_DEADLOCK = register(
     "while in use, for a suspended or failed Job, or for a paused Deployment.",
     "the release waits forever for {}",
     "Move the PVC to the sync wave or Kustomization of the first pod that uses it",
+    excuse=Excuse.SHARED,
 )
 HOOK_WAITS_FOR_JOB = register(
     "hook-waits-for-job",
@@ -51,6 +53,7 @@ HOOK_WAITS_FOR_JOB = register(
     "A post hook gets its pods only once an ordinary Job of the release has finished.",
     "a hook has to wait for {}",
     "Check that the Job finishes well within Helm's --timeout",
+    excuse=Excuse.SHARED,
 )
 PRUNE_UNCONFIRMED = register(
     "prune-unconfirmed",
@@ -59,6 +62,7 @@ PRUNE_UNCONFIRMED = register(
     "An object that only the base revision has needs a confirmation, as with `Prune=confirm`, before it is deleted.",
     "the sync waits for a confirmation to prune {}",
     "Confirm the pruning in Argo CD after the merge",
+    excuse=Excuse.SHARED,
 )
 NAMESPACE_PRUNED = register(
     "namespace-pruned",
@@ -68,6 +72,7 @@ NAMESPACE_PRUNED = register(
     "pruning would delete {}",
     "Restore the Namespace, or annotate it so that it is not pruned before you remove it",
     alternative="Annotate the Namespace so that it is not pruned, before you remove it",
+    excuse=Excuse.SHARED,
 )
 
 

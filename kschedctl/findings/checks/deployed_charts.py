@@ -17,7 +17,7 @@ from kschedctl.findings.checks.deploy_tools import (
     release_controllers,
     release_of,
 )
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import title_of, titles_of
@@ -45,6 +45,7 @@ WAIT_TIMES_OUT = register(
     "`helm --wait`.",
     "helm --wait would time out on {}",
     "If you deploy with --wait, remove the PVC from the chart until a pod uses it",
+    excuse=Excuse.STOPS_HELM,
 )
 HISTORY_UNKNOWN = register(
     "helm-history-unknown",
@@ -63,6 +64,7 @@ OBJECT_EXISTS = register(
     "does not manage.",
     "Helm may refuse {}, which already exists",
     "Add before-hook-creation to its helm.sh/hook-delete-policy",
+    excuse=Excuse.STOPS_HELM,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes
 from kschedctl.findings.wording import listed, titles_of
@@ -26,6 +26,7 @@ PDB_SCALE_UNKNOWN = register(
     "A PDB needs the scale subresource of a custom resource, and the input does not show whether it has one.",
     "{} may allow no eviction",
     "Use an integer minAvailable, or add the owner's CustomResourceDefinition to the cluster input",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.pod_diagnosis import with_pod_cause
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
@@ -47,6 +47,7 @@ LATER_PODS_PENDING = register(
     "later pods of {} would not run",
     "Correct the pod template, or free the capacity that it needs, before those pods are created",
     can_change="yes",
+    excuse=Excuse.LATER_FAILURE,
 )
 FOREIGN_SUSPEND = register(
     "foreign-suspend",
@@ -55,6 +56,7 @@ FOREIGN_SUSPEND = register(
     "A queue or controller that is not simulated starts a Job that is suspended or has `managedBy`.",
     "another controller starts {}",
     "Check that this controller has the quota and the nodes to start the Job",
+    excuse=Excuse.SHARED,
 )
 
 _JOB_CONTROLLER: Final = "kubernetes.io/job-controller"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import named
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario, Disruptions, DrainedNodes, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
@@ -42,6 +42,7 @@ DRAIN_BLOCKED_BY_PDB = register(
     "A PDB would block a drain that was simulated as a change.",
     "{} would block the drain",
     "Ask the PDB's owner to allow a disruption before you drain",
+    excuse=Excuse.SHARED,
 )
 DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",
@@ -51,6 +52,7 @@ DRAIN_NEEDS_FLAG = register(
     "uncertain if a DaemonSet is not found.",
     "the drain would stop at {}",
     "Add that flag to kubectl drain",
+    excuse=Excuse.SHARED,
 )
 DRAIN_STUCK_TERMINATING = register(
     "drain-stuck-terminating",
@@ -59,6 +61,7 @@ DRAIN_STUCK_TERMINATING = register(
     "kubectl drain would wait for a pod that is stuck terminating. Uncertain if the pod may still end in time.",
     "the drain would wait for {}",
     "Add --skip-wait-for-delete-timeout=60 to the drain, so that it does not wait for such pods",
+    excuse=Excuse.SHARED,
 )
 DRAIN_TIMEOUT = register(
     "drain-timeout",
@@ -67,6 +70,7 @@ DRAIN_TIMEOUT = register(
     "The drain may take longer than `--timeout`.",
     "the drain may time out",
     "Raise --timeout",
+    excuse=Excuse.SHARED,
 )
 REPLICA_WAITS_FOR_NODE = register(
     "replica-waits-for-node",
@@ -82,6 +86,7 @@ HOST_PATH_DATA = register(
     "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node.",
     "data of {} stays on its node",
     "Copy any data that you need off those nodes first",
+    excuse=Excuse.SHARED,
 )
 QUOTA_DELAY_IGNORED = register(
     "quota-delay-ignored",
@@ -90,6 +95,7 @@ QUOTA_DELAY_IGNORED = register(
     "Immediate effects ignored the quota that terminating pods would hold.",
     "a quota may delay pods",
     "Run this again without --effects immediate and --single-pass",
+    excuse=Excuse.SHARED,
 )
 
 _FLAG_REASONS: Final = {

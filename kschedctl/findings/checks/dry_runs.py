@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName
 from kschedctl.findings.checks.admission import NAMESPACE_MISSING, creation_step
 from kschedctl.findings.checks.manifests import UNKNOWN_FIELDS
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.refusal_words import no_dry_run
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
@@ -24,6 +24,7 @@ DRY_RUN_REJECTED = register(
     "The API server rejected a manifest in a dry run.",
     "the API server rejects {}",
     "Change the manifest as the API server's answer asks",
+    excuse=Excuse.SHARED,
 )
 DRY_RUN_POD_REJECTED = register(
     "dry-run-pod-rejected",
@@ -33,6 +34,7 @@ DRY_RUN_POD_REJECTED = register(
     "if an operator builds them.",
     "the API server rejects the pods of {}",
     "Change the pod template as the API server's answer asks",
+    excuse=Excuse.SHARED,
 )
 DRY_RUN_FAILED = register(
     "dry-run-failed",
@@ -41,6 +43,7 @@ DRY_RUN_FAILED = register(
     "The API server did not answer a dry run.",
     "the dry run of {} failed",
     "Run the command again, or increase --timeout",
+    excuse=Excuse.SHARED,
 )
 DRY_RUN_SKIPPED = register(
     "dry-run-skipped",

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.findings.checks.kinds import NOT_JUDGED, unread_nodes_finding
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.findings.wording import agreeing, export_command, listed, title_of, titles_of
@@ -21,6 +21,7 @@ UNSCHEDULED_NOT_COUNTED = register(
     "An expectation passed without the pods that the change leaves unscheduled.",
     "some pods are not scheduled",
     "Add the expectation schedulable: all to the scenario, which shows why they have no node",
+    excuse=Excuse.SHARED,
 )
 PARTIAL_GROWTH = register(
     "partial-growth",
@@ -29,6 +30,7 @@ PARTIAL_GROWTH = register(
     "The replicas that `growth` adds fit, but the same growth of other requests, such as single replicas, does not.",
     "only a part of the requests has room to grow",
     "Add nodes that those workloads can use. If they will not grow, select the others, as in growth: NAMESPACE=30%",
+    excuse=Excuse.SHARED,
 )
 HEADROOM_UNUSABLE = register(
     "headroom-unusable",
@@ -38,6 +40,7 @@ HEADROOM_UNUSABLE = register(
     "the headroom is on nodes that the workloads cannot use",
     "Add nodes that those pods can use, or set a share for each pool with the nodes field of headroom",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 MANIFESTS_UNUSED = register(
     "manifests-unused",

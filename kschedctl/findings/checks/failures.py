@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
@@ -39,6 +39,7 @@ NODES_WITHOUT_ZONE = register(
     "Some nodes have no zone label, so no simulated zone failure includes them.",
     "some nodes have no zone",
     "Label each of those nodes with its zone, and run this again",
+    excuse=Excuse.GAP_IN_TEST,
 )
 PODS_NOT_REPLACED = register(
     "pods-not-replaced",
@@ -55,6 +56,7 @@ CONTROL_PLANE_LOST = register(
     "`check`, or if no pod has to move.",
     "a failure stops the control plane",
     "Run three control plane nodes, in three zones if the cluster must survive the loss of one",
+    excuse=Excuse.WHOLE_CLUSTER,
 )
 
 _MAX_WORKLOADS: Final = 5

@@ -13,7 +13,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
-from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed, pods_of, title_of, titles_of
@@ -42,6 +42,7 @@ FOREIGN_GATE = register(
     "Pods have a scheduling gate. New ones were scheduled as if its controller had removed it.",
     "a scheduling gate holds {}",
     "Check that the controller which removes this gate runs, and that it would release these pods",
+    excuse=Excuse.SHARED,
 )
 FOREIGN_POD_GROUP = register(
     "foreign-pod-group",
@@ -50,6 +51,7 @@ FOREIGN_POD_GROUP = register(
     "Pods belong to a group of another scheduler, whose minimum size and queue are not simulated.",
     "another scheduler decides for a pod group",
     "Check the group's minimum size, and the free quota of its queue in that scheduler",
+    excuse=Excuse.SHARED,
 )
 WEBHOOK_UNAVAILABLE = register(
     "webhook-unavailable",
@@ -59,6 +61,7 @@ WEBHOOK_UNAVAILABLE = register(
     "{} may reject all new pods",
     "Repair the webhook's Service and pods. If its product was uninstalled, delete the webhook configuration",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 OPERATOR_OWNED = register(
     "operator-owned",
@@ -68,6 +71,7 @@ OPERATOR_OWNED = register(
     "an operator decides what is recreated",
     "Check in the operator's documentation whether it can recreate such a pod on another node",
     prominence=Prominence.WITH_FIXES,
+    excuse=Excuse.SHARED,
 )
 
 _BUILT_IN_OWNERS: Final = frozenset({"Pod", "Node", *(kind.__name__ for kind in WORKLOAD_TYPES)})

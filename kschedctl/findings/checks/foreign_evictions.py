@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.findings.wording import agreeing, listed, titles_of
@@ -38,6 +38,7 @@ EVICTION_WEBHOOK = register(
     "An admission webhook can deny evictions. A note for a policy engine that receives every request.",
     "a webhook can deny evictions",
     "Ask the webhook with a dry run of the drain, which evicts nothing",
+    excuse=Excuse.SHARED,
 )
 PDB_LIFTED = register(
     "pdb-lifted",
@@ -46,6 +47,7 @@ PDB_LIFTED = register(
     "An operator is assumed to lift its PDB after the cordon. A note if the input shows that it can.",
     "an operator must lift its PDB",
     "Check that the operator runs, and that it can move these pods",
+    excuse=Excuse.SHARED,
 )
 PDB_NOT_LIFTED = register(
     "pdb-not-lifted",
@@ -54,6 +56,7 @@ PDB_NOT_LIFTED = register(
     "An operator keeps its PDB although the node is already cordoned and has no other pod to evict.",
     "the drain is blocked by a PDB that its operator has not lifted",
     "Read in the operator's logs why it keeps the PDB",
+    excuse=Excuse.SHARED,
 )
 UNKNOWN_CONTROLLER = register(
     "unknown-controller",
@@ -62,6 +65,7 @@ UNKNOWN_CONTROLLER = register(
     "An unknown controller owns an evicted pod, and is assumed to recreate it unchanged.",
     "{} may not replace its pods",
     "Check in that operator's documentation whether it replaces an evicted pod on another node",
+    excuse=Excuse.SHARED,
 )
 
 

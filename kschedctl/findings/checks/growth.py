@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.findings.finding import Weight
+from kschedctl.findings.finding import Excuse, Weight
 from kschedctl.findings.registry import register
 from kschedctl.simulation.stages import Stage
 
@@ -14,4 +14,5 @@ GROWTH_COVERS_LITTLE = register(
     "few of the requests grow",
     "Plan with the room of each pool (requestGrowth in JSON)",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )

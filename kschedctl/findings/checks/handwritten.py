@@ -9,7 +9,7 @@ import msgspec
 
 from kschedctl.admission.defaults import default_node
 from kschedctl.findings.checks.kinds import KIND_ABSENT, PDB_STATUS_MISSING
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.findings.wording import export_command, listed, titles_of
@@ -41,6 +41,7 @@ WORKLOAD_PODS_MISSING = register(
     "gate whose release leaves that workload alone, and fits next to its pods.",
     "the input lacks pods of {}",
     "Add its pods to the cluster input, or pass the workload with -f to simulate their creation",
+    excuse=Excuse.SHARED,
 )
 NODE_FIELD_MISSING = register(
     "node-field-missing",
@@ -49,6 +50,7 @@ NODE_FIELD_MISSING = register(
     "Only some handwritten nodes have the hostname label that a pod's rules use. A note for the pod limit.",
     "some nodes lack the hostname label",
     "Add that label to each node in the cluster input, with the node's name as its value",
+    excuse=Excuse.SHARED,
 )
 _MAX_NAMES: Final = 3
 _KUBELET_LABELS: Final = (HOSTNAME, OS, ARCH)

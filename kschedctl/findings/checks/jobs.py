@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster, SinglePod
 from kschedctl.findings.wording import titles_of
@@ -32,6 +32,7 @@ JOB_FAILS = register(
     "A Job would fail instead of replacing its evicted pods. Uncertain for the victims of a single pod.",
     "{} would fail",
     "Wait until the Job has finished. New Jobs can ignore DisruptionTarget with a podFailurePolicy",
+    excuse=Excuse.SHARED,
 )
 
 _JobCounts = Counter[tuple[str, str]]

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
 from kschedctl.findings.subjects import NO_NODES, AppliedObjects, ClusterInput, CreatedPods
@@ -56,6 +56,7 @@ KIND_ABSENT = register(
     "the input lacks a kind that matters",
     EXPORT_STEP,
     prominence=Prominence.GENERAL,
+    excuse=Excuse.GAP_IN_TEST,
 )
 KIND_MISSING = register(
     "kind-missing",
@@ -64,6 +65,7 @@ KIND_MISSING = register(
     "A kind that the result depends on could not be read from the cluster.",
     "some kinds could not be read",
     EXPORT_STEP,
+    excuse=Excuse.GAP_IN_TEST,
 )
 KIND_NOT_STORED = register(
     "kind-not-stored",
@@ -72,6 +74,7 @@ KIND_NOT_STORED = register(
     "The snapshot is from a release that did not store a kind that the result depends on.",
     "the snapshot is from an earlier kschedctl",
     "Take a new snapshot, and run this again on it",
+    excuse=Excuse.GAP_IN_TEST,
 )
 VERSION_NOT_READ = register(
     "version-not-read",
@@ -80,6 +83,7 @@ VERSION_NOT_READ = register(
     "Objects in an unsupported API version were ignored.",
     "some objects were ignored",
     "Write or export those objects in a supported API version, and run this again",
+    excuse=Excuse.SHARED,
 )
 NOT_JUDGED = register(
     "not-judged",
@@ -88,6 +92,7 @@ NOT_JUDGED = register(
     "A pod cannot be evaluated, because objects that it needs could not be read.",
     "some pods cannot be evaluated",
     EXPORT_STEP,
+    excuse=Excuse.GAP_IN_TEST,
 )
 
 _SILENT_IF_ABSENT: Final[frozenset[type[TopLevel]]] = frozenset(

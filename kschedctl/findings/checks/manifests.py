@@ -10,7 +10,7 @@ from typing import Final
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.refused_fields import containers_by_path
 from kschedctl.findings.checks.admission import APPLY_REJECTED
-from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
 from kschedctl.findings.wording import agreeing, listed, title_of
@@ -42,6 +42,7 @@ DOCUMENT_INVALID = register(
     "A gate skipped an invalid document, which is the same in the base revision. It is ignored unless Helm deploys.",
     "an invalid document was skipped",
     "Correct that document, so that it is checked too",
+    excuse=Excuse.SHARED,
 )
 UNKNOWN_FIELDS = register(
     "unknown-fields",
@@ -51,6 +52,7 @@ UNKNOWN_FIELDS = register(
     "the manifests have unknown fields",
     "Correct or remove the unknown fields",
     is_mistake=True,
+    excuse=Excuse.SHARED,
 )
 API_REMOVED = register(
     "api-removed",
@@ -59,6 +61,7 @@ API_REMOVED = register(
     "A manifest that is not simulated, such as an Ingress, has an API version that Kubernetes has removed.",
     "the manifests use a removed API version",
     "Change its apiVersion, and adapt its fields to that version",
+    excuse=Excuse.SHARED,
 )
 REPEATED_KEY = register(
     "repeated-key",
@@ -74,6 +77,7 @@ MEMORY_IN_MILLIBYTES = register(
     "a memory request has the wrong unit",
     "Correct the unit of the memory requests that end in m",
     is_mistake=True,
+    excuse=Excuse.SHARED,
 )
 NAMESPACE_GUESSED = register(
     "namespace-guessed",
@@ -82,6 +86,7 @@ NAMESPACE_GUESSED = register(
     "A workload sets no namespace, and one of that kind and name exists only outside `default`.",
     "the namespace of {} was guessed",
     "Pass the release's namespace with -n",
+    excuse=Excuse.SHARED,
 )
 CLUSTER_CHANGED = register(
     "cluster-changed-by-candidates",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.findings.wording import agreeing, title_of, titles_of
@@ -39,6 +39,7 @@ FIELD_MAY_STAY = register(
     "manifest has the live object's uid.",
     "it is not known which live fields of {} stay",
     "Pass the deployed revision with --base, or use helm whatif with the live cluster",
+    excuse=Excuse.GAP_IN_TEST,
 )
 NOT_PRUNED = register(
     "not-pruned",

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.errors import Place
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.findings.wording import ASK_SERVER, split_words, titles_of
@@ -33,6 +33,7 @@ MUTATION_UNKNOWN = register(
     "A webhook, policy or platform probably changes new pods in a way that was not simulated.",
     "a webhook may change new pods",
     ASK_SERVER,
+    excuse=Excuse.SHARED,
 )
 VPA_UPDATE_PENDING = register(
     "vpa-update-pending",
@@ -41,6 +42,7 @@ VPA_UPDATE_PENDING = register(
     "A VPA may evict or resize running pods to raise their requests.",
     "a VPA may raise requests",
     "Run kschedctl simulate with --right-size vpa, which applies the recommended requests",
+    excuse=Excuse.SHARED,
 )
 
 _MAX_LINES: Final = 8

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster, UpgradedPools
 from kschedctl.findings.wording import titles_of
@@ -33,6 +33,7 @@ NODE_AGENT_KEPT_OFF = register(
     "driver, or an upgrade waits for the node.",
     "new nodes are not set up",
     "Let that DaemonSet run on the new nodes",
+    excuse=Excuse.SHARED,
 )
 DAEMONSET_SLOT_AT_RISK = register(
     "daemonset-slot-at-risk",

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, ScaleUp
-from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster, SinglePod
 from kschedctl.findings.unread_kinds import Gaps
@@ -27,6 +27,7 @@ AUTOSCALER_NOT_MODELED = register(
     "A node autoscaler uses a feature or setting that is not simulated. A note unless new nodes count.",
     "the scale-up rests on an assumption",
     "Check in the autoscaler's settings that it can add such nodes, or add them yourself beforehand",
+    excuse=Excuse.SHARED,
 )
 SCALE_UP_UNKNOWN = register(
     "scale-up-unknown",
@@ -35,6 +36,7 @@ SCALE_UP_UNKNOWN = register(
     "It is unknown whether an autoscaler adds a node for the pending pods. A note unless new nodes count.",
     "an autoscaler may add nodes",
     "Describe the nodes that the autoscaler can add with --node-groups or --instance-types, and run this again",
+    excuse=Excuse.SHARED,
 )
 NO_AUTOSCALER = register(
     "no-autoscaler",
@@ -44,6 +46,7 @@ NO_AUTOSCALER = register(
     "the input has no autoscaler",
     "Add Karpenter's NodePools or the cluster-autoscaler-status ConfigMap with another -c. Or describe the "
     "node groups with --node-groups",
+    excuse=Excuse.SHARED,
 )
 AUTOSCALER_DISRUPTS_NODES = register(
     "autoscaler-disrupts-nodes",
@@ -52,6 +55,7 @@ AUTOSCALER_DISRUPTS_NODES = register(
     "A changed NodePool, node class or autoscaler lets it remove or replace running nodes, which is not simulated.",
     "the autoscaler starts to evict running pods",
     "If these pods must not move now, keep the old setting. Otherwise, check the nodes with kschedctl drain",
+    excuse=Excuse.SHARED,
 )
 CLOUD_CAPACITY_UNKNOWN = register(
     "cloud-capacity-unknown",

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.object_quota import REVISION_COUNT, recorded_room
 from kschedctl.apiserver.object_names import ClusterNames
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import DaemonSet, StatefulSet
@@ -41,6 +41,7 @@ QUOTA_OBJECT_COUNT = register(
     "{} may refuse new objects",
     "Ask the quota's owner to raise the limit, or delete unused objects",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.steps.kinds import step_label
 from kschedctl.findings.checks.cuts import cut_findings
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.findings.wording import listed, titles_of
@@ -40,6 +40,7 @@ ORDER_DEPENDENT = register(
     "The result differs between orders of events, an autoscaler's random choices or the zones of Immediate volumes.",
     "it depends on timing",
     "Add a node or free some capacity first, so that the pods fit in any order",
+    excuse=Excuse.RACE,
 )
 FAIL_MODE_ASSUMED = register(
     "fail-mode-assumed",
@@ -49,6 +50,7 @@ FAIL_MODE_ASSUMED = register(
     "only if the failed Node objects are deleted",
     "Run this again with --fail-mode unreachable (failMode in a scenario) to see the fixes. If something "
     "deletes your failed nodes, use --fail-mode gone",
+    excuse=Excuse.GAP_IN_TEST,
 )
 POD_MAY_RETURN = register(
     "pod-may-return",
@@ -57,6 +59,7 @@ POD_MAY_RETURN = register(
     "An evicted pod tolerates the cordon, so its replacement may be scheduled on the drained node.",
     "{} may return to a drained node",
     f"Narrow its tolerations so that none matches {CORDON_TAINT}:NoSchedule",
+    excuse=Excuse.SHARED,
 )
 
 _MAX_NAMED_FAILURES: Final = 3

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import title_of
@@ -19,6 +19,7 @@ PATCH_DROPS_FIELDS = register(
     "`--patch` replaces a list, such as `containers`, and so drops fields that `kubectl patch` would keep.",
     "the patch drops fields of {}",
     "Use --strategic-patch instead of --patch to keep them",
+    excuse=Excuse.SHARED,
 )
 PATCH_REPLACES_LIST = register(
     "patch-replaces-list",

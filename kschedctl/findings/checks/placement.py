@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.findings.finding import Weight
+from kschedctl.findings.finding import Excuse, Weight
 from kschedctl.findings.registry import register
 from kschedctl.simulation.stages import Stage
 
@@ -27,4 +27,5 @@ REPLICAS_DO_NOT_FIT = register(
     "of the manifests. In `explain`, also if others fit only by preemption.",
     "not all replicas of {} fit",
     "Lower the replicas, or make room for them",
+    excuse=Excuse.SHARED,
 )

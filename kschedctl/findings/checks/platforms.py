@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import listed, title_of
@@ -38,6 +38,7 @@ PLATFORM_UNSUPPORTED = register(
     "A pod uses a feature, resource or node label that its serverless platform lacks.",
     "the platform cannot run {}",
     "Remove that from the pod template, or run the workload on ordinary nodes",
+    excuse=Excuse.SHARED,
 )
 LOAD_BALANCER_PORT = register(
     "load-balancer-port",
@@ -46,6 +47,7 @@ LOAD_BALANCER_PORT = register(
     "A host port that a LoadBalancer Service needs is taken on every node. A note if its pods already exist.",
     "{} gets no load balancer",
     "Choose another port in the Service, or use type ClusterIP and an Ingress",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.inferred_gates import infer_gates
-from kschedctl.findings.finding import Finding, Prominence, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -38,6 +38,7 @@ GATE_NOT_SEEN = register(
     "A feature gate cannot be detected and is assumed to be off.",
     "a feature gate may be on",
     f"If kube-scheduler has that gate on, run this again with --feature-gates {_GANGS}=true",
+    excuse=Excuse.SHARED,
 )
 API_NOT_SERVED = register(
     "api-not-served",
@@ -46,6 +47,7 @@ API_NOT_SERVED = register(
     "A pod group uses an API version that the cluster does not serve. Uncertain if the input has no version.",
     "the API server would reject {}",
     "Change its apiVersion, and adapt its fields to that version",
+    excuse=Excuse.SHARED,
 )
 GROUP_FIELD_DROPPED = register(
     "group-field-dropped",
@@ -54,6 +56,7 @@ GROUP_FIELD_DROPPED = register(
     "The API server would drop a pod group field whose feature gate is off.",
     "a pod group field is ignored",
     "If the cluster has that gate on, pass it with --feature-gates",
+    excuse=Excuse.SHARED,
 )
 POD_GROUP_EMPTY = register("pod-group-empty", Stage.SCHEDULE, Weight.NOTE, "A pod group has no pods.")
 GROUPS_UNKNOWN = register(
@@ -69,6 +72,7 @@ GROUPS_DROPPED = register(
     "A pod group was ignored, because its feature gate is off.",
     "a pod group was ignored",
     "If the cluster has that gate on, pass it with --feature-gates",
+    excuse=Excuse.SHARED,
 )
 GROUPS_NOT_EVALUATED = register(
     "pod-groups-not-evaluated",
@@ -77,6 +81,7 @@ GROUPS_NOT_EVALUATED = register(
     "The pods of a group were evaluated one at a time.",
     "a pod group was ignored",
     "Run kschedctl simulate on the same manifests, which schedules the group as a whole",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import kubectl_on, title_of
@@ -42,6 +42,7 @@ POD_OS_MISMATCH = register(
     "A new pod is scheduled to a node with another operating system. Uncertain if it only may be.",
     "the kubelet would reject the pods of {}",
     "Add the nodeSelector kubernetes.io/os to the pod template, or correct its operating system",
+    excuse=Excuse.SHARED,
 )
 NODE_PRESSURE = register(
     "node-pressure",
@@ -51,6 +52,7 @@ NODE_PRESSURE = register(
     "the kubelet may reject the pods of {}",
     "Free disk space or process IDs on the node before the release",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 KUBELET_SUPPORT = register(
     "kubelet-support",
@@ -61,6 +63,7 @@ KUBELET_SUPPORT = register(
     "the kubelet may refuse the pods of {}",
     "Remove the setting, or run the pods on nodes that support it",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 _ONLY_ON_LINUX: Final = {"spec.resources": "Only Linux nodes support pod-level resources."}

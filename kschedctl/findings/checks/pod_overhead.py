@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.findings.wording import listed, titles_of
@@ -26,6 +26,7 @@ OVERHEAD_COUNTED_TWICE = register(
     "the overhead of {} counts twice",
     "Leave room for twice the overhead of each pod, or upgrade to Kubernetes 1.38",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

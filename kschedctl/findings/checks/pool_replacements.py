@@ -17,7 +17,7 @@ from kschedctl.findings.checks.upgrades import (
     UPGRADE_ZONES_ASSUMED,
     needs_zone,
 )
-from kschedctl.findings.finding import Finding, Weight, blocker_if, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario, SettledCluster
 from kschedctl.findings.wording import listed, titles_of
@@ -44,6 +44,7 @@ ALLOCATABLE_ESTIMATED = register(
     "The allocatable resources of a pool's new node type are estimated. A note if the result holds within about 5%.",
     "the size of the new nodes is an estimate",
     "Start one node of that type and take a new snapshot, or put its status.allocatable in a catalogue",
+    excuse=Excuse.SHARED,
 )
 ARCHITECTURE_CHANGED = register(
     "architecture-changed",
@@ -52,6 +53,7 @@ ARCHITECTURE_CHANGED = register(
     "A replaced pool puts pods on a CPU architecture on which their workload does not run yet.",
     "images may not support the new architecture",
     "Check with docker manifest inspect that each image is built for that architecture",
+    excuse=Excuse.SHARED,
 )
 POOL_BREAKS_RESTART = register(
     "pool-breaks-restart",
@@ -61,6 +63,7 @@ POOL_BREAKS_RESTART = register(
     "Uncertain if that depends on an estimate or an autoscaler, or if it is scaled to zero.",
     "new pods of {} would have no node",
     "Compare other node types and counts",
+    excuse=Excuse.SHARED,
 )
 POOL_AUTOSCALED = register(
     "pool-autoscaled",
@@ -69,6 +72,7 @@ POOL_AUTOSCALED = register(
     "An autoscaler manages a replaced pool, and its settings still describe the old one.",
     "an autoscaler manages the pool",
     "Change the pool's node type and size limits in the autoscaler's settings too",
+    excuse=Excuse.SHARED,
 )
 POOL_RUNS_CONTROL_PLANE = register(
     "pool-runs-control-plane",
@@ -77,6 +81,7 @@ POOL_RUNS_CONTROL_PLANE = register(
     "A replaced pool runs the control plane. Its pods are counted, but the move of etcd is not simulated.",
     "the move of the control plane is not simulated",
     "Back up etcd, and join each new control plane node before you remove an old one",
+    excuse=Excuse.SHARED,
 )
 POOL_LIMITS_SCALING = register(
     "pool-limits-scaling",

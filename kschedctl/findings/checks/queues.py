@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.refusal_words import uses_missing
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods, SettledCluster
@@ -40,6 +40,7 @@ QUEUE_NOT_EVALUATED = register(
     "shows that the cluster has ClusterQueues but no LocalQueue.",
     "Kueue may not admit {}",
     "Take a new snapshot with the role that kschedctl snapshot rbac prints, which can read Kueue's objects",
+    excuse=Excuse.SHARED,
 )
 QUEUE_FEATURE = register(
     "queue-feature-ignored",
@@ -49,6 +50,7 @@ QUEUE_FEATURE = register(
     "MultiKueue, resource transformations, or a default of a version after 0.17.",
     "Kueue may decide otherwise for {}",
     "Read Kueue's decision in the status of the Workload, once that exists",
+    excuse=Excuse.SHARED,
 )
 QUEUE_DIFFERS = register(
     "queue-differs",
@@ -57,6 +59,7 @@ QUEUE_DIFFERS = register(
     "A Workload waits in the cluster, although the simulation of Kueue admits it.",
     "Kueue has not admitted {}",
     "Check that Kueue's controller runs, and read its reason in the status of the Workload",
+    excuse=Excuse.SHARED,
 )
 QUEUE_ENDLESS = register(
     "queue-endless-preemption",
@@ -65,6 +68,7 @@ QUEUE_ENDLESS = register(
     "Depending on timing, Kueue can preempt and admit the same Workload without end, while the preemptor waits.",
     "Kueue may preempt {} endlessly",
     "Change the priorities, or the preemption policies of the ClusterQueues",
+    excuse=Excuse.SHARED,
 )
 QUEUE_WAITING = register(
     "queue-waiting",
@@ -81,6 +85,7 @@ QUEUE_STUCK = register(
     "A simulation without changes finds a workload that Kueue never admits, however long it waits.",
     "Kueue never admits {}",
     "Search for a fix",
+    excuse=Excuse.SHARED,
 )
 QUEUE_PREEMPTS = register("queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.")
 

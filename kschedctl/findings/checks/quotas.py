@@ -15,7 +15,7 @@ from kschedctl.admission.quota import (
     usage_outside_input,
 )
 from kschedctl.admission.refused_fields import quota_settings
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SinglePod
 from kschedctl.objects.core import ResourceQuota
@@ -32,6 +32,7 @@ QUOTA_EXCEEDED = register(
     "A ResourceQuota would reject the pod.",
     "{} would reject the pod",
     "Raise the ResourceQuota by what the blocked pods need, or lower their requests and limits",
+    excuse=Excuse.SHARED,
 )
 
 

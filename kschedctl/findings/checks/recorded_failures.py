@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.findings.checks.lifted_failures import find_webhook, is_refusal_lifted, is_webhook_lifted
 from kschedctl.findings.failure_words import MAX_QUOTE, failure_clause, recorded_sentence, with_refusal_words
-from kschedctl.findings.finding import CheckDefinition, Finding, Weight, blocker_if, unknown_if
+from kschedctl.findings.finding import CheckDefinition, Excuse, Finding, Weight, blocker_if, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import (
     ClusterInput,
@@ -56,6 +56,7 @@ RECORDED_CREATE_FAILURE = register(
     "The API server refuses pods that the simulation admits. A simulation without changes answers no.",
     "the cluster refuses such pods now",
     "Correct what the recorded message names, and confirm that on the live cluster with --server-dry-run",
+    excuse=Excuse.SHARED,
 )
 RECORDED_INJECTION = register(
     "recorded-injection",
@@ -65,6 +66,7 @@ RECORDED_INJECTION = register(
     "an injected container is not counted",
     "Check that the quota and the nodes also fit the injected container at the LimitRange's defaults, or use "
     "--server-dry-run",
+    excuse=Excuse.SHARED,
 )
 RECORDED_SCHEDULING_FAILURE = register(
     "recorded-scheduling-failure",
@@ -74,6 +76,7 @@ RECORDED_SCHEDULING_FAILURE = register(
     "the cluster does not schedule such pods now",
     "Wait up to 6 min for the scheduler's next attempt. If the pod stays pending, check that the scheduler "
     "runs, and pass its configuration with --scheduler-config",
+    excuse=Excuse.SHARED,
 )
 RECORDED_BINDING_FAILURE = register(
     "recorded-binding-failure",
@@ -82,6 +85,7 @@ RECORDED_BINDING_FAILURE = register(
     "A webhook makes the binding of pods fail. Uncertain for other workloads, or if the change may repair it.",
     "a webhook keeps pods from being bound",
     "Repair the webhook, or exclude these pods from it",
+    excuse=Excuse.SHARED,
 )
 RECORDED_SCALE_UP_FAILURE = register(
     "recorded-scale-up-failure",
@@ -90,6 +94,7 @@ RECORDED_SCALE_UP_FAILURE = register(
     "An autoscaler declined or failed to grow a pool that gets new nodes. A note unless new nodes count.",
     "the autoscaler recorded a failed scale-up",
     "Correct what the recorded message names, in the pool's settings or in your cloud account",
+    excuse=Excuse.SHARED,
 )
 RECORDED_START_FAILURE = register(
     "recorded-start-failure",
@@ -99,6 +104,7 @@ RECORDED_START_FAILURE = register(
     "The answer is no if the command is about the workload of a failing pod, and that pod stays.",
     "such pods do not start now",
     "Read the Events of that object, and correct what they name",
+    excuse=Excuse.RECORDED_FAILURE,
 )
 
 _CHECK_BY_STAGE: Final = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.pod import Pod
@@ -23,6 +23,7 @@ SCHEDULER_DIFFERS = register(
     "The cluster's scheduler reported a reason that the assumed configuration cannot produce.",
     "the cluster's scheduler is configured differently",
     "Run this again with --scheduler-config and the cluster's KubeSchedulerConfiguration file",
+    excuse=Excuse.SHARED,
 )
 
 _PREFIXES: Final = {

@@ -11,7 +11,7 @@ from kschedctl.apiserver.object_names import PRUNED, MissingName, Suppliers, fin
 from kschedctl.apiserver.pod_requests import pod_request
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.findings.checks.admission import PRIORITY_CLASS_MISSING, RUNTIME_CLASS_MISSING, SERVICE_ACCOUNT_MISSING
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.refusal_words import uses_missing
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import requested_pods
@@ -43,6 +43,7 @@ CONFIG_MISSING = register(
     "Correct the name, or create the object before the pods. If a controller creates it, use --allow-caveat "
     "config-missing",
     can_change="yes",
+    excuse=Excuse.REFERENCE,
 )
 PVC_MISSING = register(
     "pvc-missing",
@@ -53,6 +54,7 @@ PVC_MISSING = register(
     "{} would be deleted",
     "Restore the PVC in the manifests, or remove its volume from the workload",
     alternative="Remove that volume from the workload",
+    excuse=Excuse.SHARED,
 )
 _CHECK_BY_KIND: Final = {
     "ServiceAccount": SERVICE_ACCOUNT_MISSING,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.findings.wording import title_of, titles_of
@@ -33,6 +33,7 @@ REPLACEMENT_REFUSED = register(
     "pods could no longer be replaced",
     "Change the pod template to meet the rule first, or undo the change of the rule",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.finding import Finding, Prominence, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, DrainedNodes, SettledCluster
 from kschedctl.findings.wording import GRANT_ACCESS, PRINT_ROLE, listed, split_words, title_of
@@ -35,6 +35,7 @@ REPLICAS_NOT_APPLIED = register(
     "A requested replica count or autoscaler bound could not be applied, or an autoscaler may undo a lower `--scale`.",
     "a replica count was not applied",
     "Set the replicas that you expect in the workload or its autoscaler, and run this again",
+    excuse=Excuse.SHARED,
 )
 KEDA_FALLBACK = register(
     "keda-fallback",
@@ -44,6 +45,7 @@ KEDA_FALLBACK = register(
     "KEDA's fallback may not fit",
     "Lower fallback.replicas in the ScaledObject, or add the nodes for that many pods",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 REPLICAS_MAY_FALL = register(
@@ -53,6 +55,7 @@ REPLICAS_MAY_FALL = register(
     "A PDB allows a drain only with added replicas, which an HPA or ScaledObject can remove again.",
     "an autoscaler may undo the added replicas",
     "Raise the minimum of the autoscaler instead of the replicas of the workload",
+    excuse=Excuse.SHARED,
 )
 PREEMPTED_BY_CHANGES = register(
     "preempted-by-changes",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.findings.wording import listed
@@ -17,6 +17,7 @@ RESIZE_PREEMPTS = register(
     "A deferred resize will preempt pods, which the result does not include.",
     "a resize will preempt pods",
     "See which pods the resize preempts",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.checks.mutations import VPA_UPDATE_PENDING
 from kschedctl.findings.checks.replicas import replicas_fit
-from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.findings.wording import EXPORT_STEP, export_command, title_of, titles_of
@@ -41,6 +41,7 @@ RIGHT_SIZE_SKIPPED = register(
     "Recommendations were not applied. A note unless they would raise the requests of running pods, or none applies.",
     "recommendations were not applied",
     "Set those requests in the workloads' manifests, and pass them with -f",
+    excuse=Excuse.SHARED,
 )
 RIGHT_SIZE_STALE = register(
     "right-size-stale",
@@ -49,6 +50,7 @@ RIGHT_SIZE_STALE = register(
     "A KRR entry overwrites a request or limit that has changed since the scan.",
     "the recommendation for {} is stale",
     "Run KRR again, or remove the stale entries",
+    excuse=Excuse.SHARED,
 )
 RIGHT_SIZE_PLACEMENT = register(
     "right-size-placement",
@@ -57,6 +59,7 @@ RIGHT_SIZE_PLACEMENT = register(
     "Which nodes `plan --shrink` can remove depends on where the rollouts of `--right-size` place their pods.",
     "the nodes to remove depend on the rollouts",
     "Apply the new requests first, then run plan --shrink on a new snapshot",
+    excuse=Excuse.SHARED,
 )
 HPA_LOAD_UNKNOWN = register(
     "hpa-load-unknown",
@@ -67,6 +70,7 @@ HPA_LOAD_UNKNOWN = register(
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 HPA_MAXIMUM_REACHED = register(
     "hpa-maximum-reached",
@@ -76,6 +80,7 @@ HPA_MAXIMUM_REACHED = register(
     "or `--grow`.",
     "the HPA of {} cannot meet its target",
     "Raise maxReplicas or the utilization target of the HPA, or keep the request",
+    excuse=Excuse.SHARED,
 )
 HPA_AT_MAXIMUM = register(
     "hpa-at-maximum",
@@ -85,6 +90,7 @@ HPA_AT_MAXIMUM = register(
     "`--right-size`.",
     "the HPA of {} reaches its maximum",
     "Raise maxReplicas or the utilization target of the HPA, or keep the request",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.findings.wording import title_of
@@ -24,6 +24,7 @@ ROLES_DO_NOT_FIT = register(
     "A pod of a custom resource with several roles fits alone, but not all of its pods fit together.",
     "the pods of {} do not all fit",
     "Simulate all its pods to get the cause and a fix",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.pod_diagnosis import with_pod_cause
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ChangesBeforeCount, CheckedScenario, SettledCluster
@@ -37,6 +37,7 @@ WORKLOAD_UNFINISHED = register(
     "A rollout or scale-up that is under way in the input would not complete.",
     "later pods would not fit",
     "Add the workload's manifest with -f, which shows why its pods do not fit",
+    excuse=Excuse.LACK_OF_PODS,
 )
 CHANGE_UNFINISHED = register(
     "change-unfinished",
@@ -45,6 +46,7 @@ CHANGE_UNFINISHED = register(
     "A rollout or a pool's move that a change starts does not finish, so `capacity` counts in a half-changed cluster.",
     "the changes leave {} short of pods",
     "Simulate the changes to get a tested fix",
+    excuse=Excuse.SHARED,
 )
 OLD_PODS_DELETED = register(
     "old-pods-deleted",
@@ -59,6 +61,7 @@ ROLLOUT_MAY_BE_STUCK = register(
     "A rollout would get stuck, and the input does not show whether one starts.",
     "a rollout may get stuck",
     "Take a new snapshot without --redact, and run this again on it",
+    excuse=Excuse.SHARED,
 )
 QUOTA_BACKOFF = register(
     "quota-backoff",
@@ -68,6 +71,7 @@ QUOTA_BACKOFF = register(
     "a quota may stall {}",
     "Raise the ResourceQuota to cover the old and new pods together",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 

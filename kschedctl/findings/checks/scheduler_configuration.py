@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.findings.finding import Finding, Prominence, Weight
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.findings.wording import NEW_SNAPSHOT, agreeing, listed
@@ -30,6 +30,7 @@ EXTENDERS_NOT_CALLED = register(
     "Extenders are configured but were not called.",
     "extenders were not called",
     "Run this again with --allow-extenders, on a machine that reaches them",
+    excuse=Excuse.SHARED,
 )
 BIND_NOT_CALLED = register(
     "extender-bind-not-called",
@@ -45,6 +46,7 @@ PLUGINS_IGNORED = register(
     "Unknown plugins in the scheduler configuration were ignored.",
     "some plugins were ignored",
     "Check in the documentation of each plugin whether it can reject these pods",
+    excuse=Excuse.SHARED,
 )
 ANNOTATIONS_DROPPED = register(
     "annotations-dropped",
@@ -53,6 +55,7 @@ ANNOTATIONS_DROPPED = register(
     "A plugin or extender may read annotations that the snapshot dropped.",
     "the snapshot lacks annotations",
     "Take a new snapshot that keeps them",
+    excuse=Excuse.SHARED,
 )
 PLATFORM_SCHEDULER = register(
     "platform-scheduler", Stage.SCHEDULE, Weight.NOTE, "A managed platform's scheduler is approximated."
@@ -64,6 +67,7 @@ UNKNOWN_SCHEDULER = register(
     "No profile matches a pod's `schedulerName`, so `check` cannot evaluate its workload. A note in other commands.",
     "another scheduler decides for {}",
     "If that scheduler is a kube-scheduler, pass its configuration with --scheduler-config",
+    excuse=Excuse.SHARED,
 )
 
 

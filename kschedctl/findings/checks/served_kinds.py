@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kschedctl.apiserver.custom_kinds import Absence, UnservedResource, unserved_resources
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedRelease
 from kschedctl.findings.wording import listed
@@ -24,6 +24,7 @@ CRD_MISSING = register(
     "unknown if a part of the release may install it.",
     "the cluster lacks the CRD for {}",
     "Install the CRD before this release",
+    excuse=Excuse.SHARED,
 )
 CRDS_NOT_CHECKED = register(
     "crds-not-checked",

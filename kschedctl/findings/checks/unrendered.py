@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from string import Formatter
 from typing import Any, Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.findings.wording import title_of, titles_of
@@ -31,6 +31,7 @@ NOT_RENDERED = register(
     "the objects of {} are not in the input",
     "Render them, and pass the result with -f",
     former_id="kinds-not-evaluated",
+    excuse=Excuse.SHARED,
 )
 SYNC_FAILS = register(
     "sync-fails",
@@ -41,6 +42,7 @@ SYNC_FAILS = register(
     "{} cannot be synced",
     "Correct what the error names, and render the application again",
     is_about_contents=True,
+    excuse=Excuse.SHARED,
 )
 _RENDER_STEP: Final = "Render this application with its own tool, and add the output with -f"
 _GAP_WORDS: Final[Mapping[str, tuple[str, str]]] = {

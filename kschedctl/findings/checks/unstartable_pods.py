@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kschedctl.admission.rejection import FieldEdit
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.requested_pods import RequestedPod, requested_pods
 from kschedctl.findings.start_mistakes import start_mistakes
@@ -40,6 +40,7 @@ POD_CANNOT_START = register(
     "startup probe on a port name that its container lacks. Uncertain if the image name looks like a placeholder.",
     "the pods of {} would never run",
     "Correct that field of the pod template",
+    excuse=Excuse.SHARED,
 )
 
 _BUILT_IN_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))

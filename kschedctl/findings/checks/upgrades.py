@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.checks.drains import waiting_replicas
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import UpgradedPools
 from kschedctl.findings.wording import agreeing, listed, split_words, title_of, titles_of
@@ -45,6 +45,7 @@ UPGRADE_ASSUMED = register(
     "A node pool upgrade assumes that new nodes start. A note, unless only one node order was simulated.",
     "only one node order was simulated",
     "Run this again with --orders 8, which tries other orders of the nodes",
+    excuse=Excuse.SHARED,
 )
 UPGRADE_ZONES_ASSUMED = register(
     "upgrade-zones-assumed",
@@ -54,6 +55,7 @@ UPGRADE_ZONES_ASSUMED = register(
     "{} needs a new node in its zone",
     "Use one node pool for each zone, or check after each step that every zone still has a node",
     former_id=UPGRADE_ASSUMED.id,
+    excuse=Excuse.SHARED,
 )
 UPGRADE_LOSES_LABELS = register(
     "upgrade-loses-labels",
@@ -62,6 +64,7 @@ UPGRADE_LOSES_LABELS = register(
     "Pods require a node label that differs within an upgraded pool, such as the hostname, so new nodes may lack it.",
     "new nodes may lack a label that pods require",
     "Before the upgrade, set the label in the node pool's settings, with one pool for each value",
+    excuse=Excuse.SHARED,
 )
 TIED_TO_DELETED_NODE = register(
     "tied-to-deleted-node",
@@ -70,6 +73,7 @@ TIED_TO_DELETED_NODE = register(
     "A node that is replaced holds a bound local volume, or a workload's next run can use no other node.",
     "{} needs a node that is deleted",
     "Copy the volume's data off the node before you replace it",
+    excuse=Excuse.SHARED,
 )
 UPGRADE_RESTRICTED = register(
     "upgrade-restricted",
@@ -78,6 +82,7 @@ UPGRADE_RESTRICTED = register(
     "A Karpenter NodePool's limits, status or disruption settings restrict an upgrade.",
     "Karpenter may not follow this plan",
     "Check the NodePool's limits, status and disruption budgets before you start",
+    excuse=Excuse.SHARED,
 )
 UPGRADE_TIMEOUT = register(
     "upgrade-timeout",
@@ -86,6 +91,7 @@ UPGRADE_TIMEOUT = register(
     "A step of a node pool upgrade may outlast the platform's drain timeout.",
     "a step may time out",
     "Drain the nodes of that step yourself before the upgrade, or raise the platform's drain timeout",
+    excuse=Excuse.SHARED,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import MovedPods, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed
@@ -35,6 +35,7 @@ NODE_MEMORY_USAGE = register(
     "a node may run out of memory",
     "Raise that request, and run this again",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 LIMIT_BELOW_USAGE = register(
     "limit-below-usage",
@@ -44,6 +45,7 @@ LIMIT_BELOW_USAGE = register(
     "{} may be OOM-killed",
     "Keep the limit, unless the heap or cache shrinks with it",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 _NewPod = tuple[WorkloadKey, dict[str, str], PodSpec]

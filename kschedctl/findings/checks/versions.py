@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kschedctl.errors import Place
-from kschedctl.findings.finding import CheckDefinition, Finding, Prominence, Weight
+from kschedctl.findings.finding import CheckDefinition, Excuse, Finding, Prominence, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, NodeAutoscaling
 from kschedctl.findings.version_differences import differences_in_manifest, differences_in_pod
@@ -32,6 +32,7 @@ OTHER_VERSION = register(
     "The cluster runs another Kubernetes version than the simulated one. A note for a newer add-on.",
     _DIFFERS,
     _COMPARE_VERSIONS,
+    excuse=Excuse.SHARED,
 )
 UNKNOWN_VERSION = register(
     "unknown-version",
@@ -41,6 +42,7 @@ UNKNOWN_VERSION = register(
     "A note for 1.32 and 1.33, unless the input uses something that differs.",
     "this Kubernetes version is not supported",
     _COMPARE_VERSIONS,
+    excuse=Excuse.SHARED,
 )
 NEWER_AUTOSCALER = register(
     "newer-autoscaler",
@@ -56,6 +58,7 @@ VERSION_ASSUMED = register(
     "The input has no version, so that of the newest kubelet was simulated. A note if that version is supported.",
     _DIFFERS,
     "Pass the control plane's version, which kubectl version shows, with --kubernetes-version",
+    excuse=Excuse.SHARED,
 )
 
 

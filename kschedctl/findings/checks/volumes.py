@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Finding, Prominence, Weight, blocker_if
+from kschedctl.findings.finding import Excuse, Finding, Prominence, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
 from kschedctl.findings.wording import listed
@@ -58,6 +58,7 @@ MULTI_ATTACH = register(
     "scores put both on one node, or if the input does not show whether the volume attaches.",
     "{} is in use on another node",
     "Give each pod its own PVC, use a ReadWriteMany volume, or keep the pods that share it on one node",
+    excuse=Excuse.SHARED,
 )
 NEW_PVC_SHARED = register(
     "new-pvc-shared",
@@ -79,6 +80,7 @@ VOLUME_LIMITS_UNKNOWN = register(
     "volume limits were not checked",
     "Base the node type on an existing node with the like field, which copies its limits",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 PVC_NEVER_BOUND = register(
     "pvc-never-bound",
@@ -87,6 +89,7 @@ PVC_NEVER_BOUND = register(
     "A pod sets `nodeName`, so the scheduler never selects a node for its WaitForFirstConsumer PVC.",
     "{} would never be bound",
     "Replace nodeName with a nodeSelector on kubernetes.io/hostname",
+    excuse=Excuse.SHARED,
 )
 PVC_NOT_PROVISIONED = register(
     "pvc-not-provisioned",
@@ -97,6 +100,7 @@ PVC_NOT_PROVISIONED = register(
     "{} would get no volume",
     "Provide a PV that matches the PVC, or give the PVC another StorageClass",
     can_change="yes",
+    excuse=Excuse.SHARED,
 )
 
 VOLUME_DELETED = register(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register
 from kschedctl.objects.wording import Wording
 from kschedctl.simulation.stages import Stage
@@ -16,6 +16,7 @@ WORKLOAD_WAITING = register(
     "intended or temporary.",
     "{} lacks pods",
     "Check in the workload's status and Events whether the wait is intended",
+    excuse=Excuse.SHARED,
 )
 """Reported by `explain` and a simulation without changes, and for changes that count on such pods."""
 
