@@ -257,6 +257,20 @@ def test_limit_that_a_quota_demands_comes_from_a_running_pod():
     assert case.run().report["fixes"][0]["changes"][0]["patch"][0]["value"] == {"memory": "3Gi"}
 
 
+def test_new_limit_does_not_raise_a_request_that_the_template_lacks():
+    deployment, replica_set, pod = deepcopy(app("web", "a1", cpu=100))
+    pod = deepcopy(pod)
+    pod["spec"]["containers"][0]["resources"]["limits"] = {"memory": "3Gi"}
+    release = deepcopy(web(**NEW_IMAGE))
+    for workload in (deployment, replica_set, release):
+        workload["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"].pop("memory", None)
+    case = Case("gate", [*NODES, m.quota({"limits.memory": "9Gi"}), deployment, replica_set, pod], [release])
+
+    (change,) = case.run().report["fixes"][0]["changes"]
+
+    assert [operation["value"] for operation in change["patch"]] == [{"memory": "3Gi"}, "128Mi"]
+
+
 def test_pdb_without_a_bound_gets_one():
     pdb = m.manifest("policy/v1", "PodDisruptionBudget", "web", m.NAMESPACE, spec={"selector": m.selector("web")})
 

@@ -229,11 +229,14 @@ def _unset_amounts(workload: Workload, refused: TrackedPod, running: Sequence[Po
     for field, index, container in pod_template(workload).spec.indexed_containers():
         path: Tokens = (*template_path(type(workload).__name__), "spec", field, index, "resources")
         present = refused_resources.get(container.name, container.resources)
+        running_limits = getattr(running_resources.get(container.name), "limits", {})
         for section, demanded in demanded_by_section.items():
             running_amounts = getattr(running_resources.get(container.name), section, {})
             for resource in dict.fromkeys([*demanded, *running_amounts]):
-                # A request defaults to the limit, so a limit supplies both.
-                if resource not in present.limits and resource not in getattr(present, section):
+                # A request defaults to the limit, so a limit supplies both. That precedes admission, so a new limit
+                # would replace a request that only a LimitRange or a webhook sets.
+                kept = container.resources if resource in running_limits else present
+                if resource not in present.limits and resource not in getattr(kept, section):
                     amount = running_amounts.get(resource)
                     yield _UnsetAmount((*path, section, resource), container.name, section, resource, amount)
 
