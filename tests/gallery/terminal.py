@@ -4,6 +4,7 @@ import copy
 import json
 import re
 import shlex
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -53,14 +54,20 @@ def _write(name, content):
     path.write_text(content)
 
 
-def screen_of(case, *, with_report=False):
-    """Run a case in the current directory. Its JSON report takes a second run."""
-    arguments = list(map(_with_real_names, case.arguments))
+@contextmanager
+def prepared(case):
+    """Write the files of a case to the current directory, start what else it needs, and yield its arguments."""
     case = copy.copy(case)
     case.files = json.loads(_with_real_names(json.dumps(case.files)))
     with case.environment():
         for name, content in case.files.items():
             _write(name, content)
+        yield list(map(_with_real_names, case.arguments))
+
+
+def screen_of(case, *, with_report=False):
+    """Run a case in the current directory. Its JSON report takes a second run."""
+    with prepared(case) as arguments:
         result = cli.run(*arguments, exit_codes=(0, 1, 2))
         assert result.stdout, result.stderr
         report = cli.run(*arguments, "-o", "json", exit_codes=(result.exit_code,)).report if with_report else None

@@ -13,32 +13,15 @@ from kschedctl.findings.registry import all_checks
 from kschedctl.reports.cause import build
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
-from tests.gallery import causes, doubts
+from tests.gallery import causes
+from tests.gallery.cases import CASES
 from tests.gallery.terminal import COLUMNS, screen_of
-from tests.support import block_cases, check_cases
 from tests.support.screen_laws import DELETES, assert_fits, hidden_obstacles, says
 
 SCREENS = Path(__file__).parent / "screens"
 ABSTRACT_CAUSES = {"ComparisonCause", "InputOmission", "WaitsForPod"}
 UNREPORTED_CODES = {CauseCode.RESIZE}
 """A refused resize is reported as `unschedulable`. Its screen is that of `StageCause`."""
-
-
-def heaviest_check_cases():
-    """Yield each check's first blocker, or else its first doubt."""
-    for check_id, table in check_cases.CASES.items():
-        cases = [case for weight in ("blocker", "unknown") for weights, case in table.values() if weight in weights]
-        if cases:
-            yield check_id, cases[0]
-
-
-CASES = (
-    dict(heaviest_check_cases())
-    | {code: build_case(failing) for code, (build_case, _, failing) in block_cases.CASES.items()}
-    | causes.CASES
-    | doubts.CASES
-)
-"""By the code, check id or class name that the screen must show."""
 
 
 @pytest.fixture

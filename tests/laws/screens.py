@@ -4,13 +4,18 @@ import shlex
 from dataclasses import dataclass
 from unittest.mock import patch
 
+from commands import one_screen
 from kschedctl.reports.diagnostic import build
+from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep
 from kschedctl.reports.model import Blocked
+from kschedctl.writers import writer_loading
 from kschedctl.writers.terminal import document
 from tests.support import cli
+
+SEPARATE = "For a separate problem, "
 
 
 @dataclass(frozen=True)
@@ -22,6 +27,8 @@ class Screen:
     text: str
     diagnostic: Diagnostic
     answers: list[Answer]
+    stderr: str
+    reports: list
 
     @property
     def blocked(self) -> list[Blocked]:
@@ -36,14 +43,35 @@ class Screen:
         """The fix that the first step shows. None if that step is advice in words."""
         if self.first_step is None:
             return None
-        instruction = self.first_step.actions[0].instruction
+        shown = effects_of(self.first_step)
         fixes = (fix for answer in self.answers for fix in answer.fixes)
-        return next((fix for fix in fixes if any(step.text == instruction for step in fix.steps)), None)
+        return next((fix for fix in fixes if effects_of(step_of_fix(fix)) == shown), None)
+
+
+def effects_of(step: NextStep) -> list[str]:
+    """Return what a step asks for. A screen may reorder the actions of a fix, and mark those for another cause."""
+    return sorted(
+        repr((action.instruction.removeprefix(SEPARATE).lower(), action.commands, action.edits))
+        for action in step.actions
+    )
 
 
 def show(command: str) -> Screen:
     """Run a command line. If a law fails, pytest shows the screen that this prints."""
+    reports = []
+    all_documents = writer_loading._all_documents
+
+    def record_reports(documents, printed, *others):
+        def recorded():
+            for report in printed:
+                reports.append(report)
+                yield report
+
+        return all_documents(documents, recorded(), *others)
+
     with (
+        patch.object(writer_loading, "_all_documents", record_reports),
+        patch.object(one_screen, "joint_document", wraps=one_screen.joint_document) as joined,
         patch.object(build, "_no", wraps=build._no) as no,
         patch.object(build, "_unknown", wraps=build._unknown) as unknown,
         patch.object(build, "_yes", wraps=build._yes) as yes,
@@ -54,4 +82,6 @@ def show(command: str) -> Screen:
     assert "internal error" not in result.stderr
     diagnostics = filter(None, (call.args[0].diagnostic for call in shown.call_args_list))
     answers = [call.args[1] for spy in (no, unknown, yes) for call in spy.call_args_list]
-    return Screen(command, result.exit_code, result.stdout, next(diagnostics, Diagnostic()), answers)
+    reports = reports or [report for call in joined.call_args_list for report in call.args[0]]
+    diagnostic = next(diagnostics, Diagnostic())
+    return Screen(command, result.exit_code, result.stdout, diagnostic, answers, result.stderr, reports)
