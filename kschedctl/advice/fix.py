@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from kschedctl.causes.steps.candidate_fix import Verification, joined_instructions
 from kschedctl.causes.steps.description import highest_risk
+from kschedctl.causes.steps.fix_keys import FixKey, fix_key
 from kschedctl.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Risk, Trait
 from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.objects.loss import LossKind
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from kschedctl.advice.definitions import Definitions
     from kschedctl.advice.patch_target import PatchTarget
     from kschedctl.causes.steps.candidate import CandidateSteps
+    from kschedctl.objects.proposal import Proposal
     from kschedctl.whatif.changes.changes import Change
 
 _HARM_BY_LOSS: Final = {
@@ -120,6 +122,30 @@ class Fix(Struct, frozen=True):
             return [change for fix in self.combined_fixes for change in fix.changes]
         changes = changes_of(self.steps)
         return list(map(self.definitions.as_sent, changes)) if self.definitions else changes
+
+    @property
+    def key(self) -> FixKey:
+        """What identifies the fix, and its report too."""
+        from kschedctl.whatif.changes.change_entries import change_entry  # a question that passes has no fix
+
+        return fix_key(map(change_entry, self._saved_changes), self.text)
+
+    @property
+    def _saved_changes(self) -> list[Change]:
+        """The changes as a report has them, with separate patches for a manifest and its live object."""
+        if self.definitions is None:
+            return [change for fix in self.combined_fixes for change in fix._saved_changes] or self.changes
+        return [part for change in self.changes for part in self.definitions.as_separate_patches(change)]
+
+    @property
+    def proposal(self) -> Proposal | None:
+        """The advice of a finding or a cause, if the fix consists of that alone."""
+        return None if self.steps[1:] else self.steps[0].proposal
+
+    @property
+    def is_workaround(self) -> bool:
+        """Whether it belongs after all other fixes and advice."""
+        return FixKind.WORKAROUND in self.kinds
 
     @property
     def risk(self) -> Risk:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import chain
 from operator import attrgetter
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal, Self
 
 from msgspec import field
 from msgspec.structs import force_setattr, replace
@@ -39,6 +39,10 @@ class DiagnosedReport(Report, frozen=True, kw_only=True):
         """Whether the advice of a finding or a cause can be tested."""
         causes = [entry.leading_cause for entry in self.blocked_workloads]
         return any(map(attrgetter("proposals"), [*causes, *self.findings]))
+
+    def with_revised_parts(self, revise: Callable[[Any], Any]) -> Self:
+        """Return a copy in which each part that can repeat one of the report's `fixes` is revised."""
+        return self
 
 
 def named_workload(name: str) -> NamedObject:

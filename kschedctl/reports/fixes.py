@@ -7,8 +7,10 @@ from typing import Annotated, Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.fix_keys import FixKey, fix_key
 from kschedctl.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
 from kschedctl.objects.loss import ChangeLoss
+from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
@@ -128,6 +130,12 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     doubt: Annotated[str, doc("Why the answer with it is uncertain, if it depends on what is under way.")] = ""
     may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
     placement: Annotated[FixPlacement | None, doc("If it is for one workload: where its pod goes.")] = None
+    proposal: Annotated[Proposal | None, doc("The advice of a finding or a cause, if it consists of that.")] = None
+
+    @property
+    def key(self) -> FixKey:
+        """What identifies the fix, in any part of a report."""
+        return fix_key((change.entry for change in self.changes), self.text)
 
     @property
     def implies_autoscale(self) -> bool:

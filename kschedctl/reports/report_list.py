@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.fix_keys import distinct_fixes
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, live_cluster
@@ -86,13 +87,10 @@ class ReportList:
             fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
             for fix in addressed(self._find_shared_fixes(), self._cluster)
         )
-        fixes: dict[str, FixReport] = {}
         ordered = [*shared, *own]
         if len(self._blocked) == 1 and any(
             fix.is_complete and "new-node" not in fix.kinds for fix in self._own_fixes[:1]
         ):
             # That fix is enough for the workload's pending pods. Only its additional replica needs a new node.
             ordered.sort(key=lambda fix: fix.kinds == ["new-node"])
-        for fix in ordered:
-            fixes.setdefault(repr([change.entry for change in fix.changes]), fix)
-        return replace(summary, fixes=list(fixes.values()))
+        return replace(summary, fixes=distinct_fixes(ordered))

@@ -112,6 +112,7 @@ def step_of_proposal(proposal: Proposal, definitions: Definitions, earlier: Step
         consequence=join_sentences(proposal.consequence, restart, deletion_clause(changes)),
         harms=harms_of_loosening(live_kinds),
         places=() if proposal.names_object else tuple(places),
+        proposal=proposal,
     )
 
 

@@ -19,6 +19,7 @@ from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.causes.steps.candidate_fix import CandidateFix
+    from kschedctl.objects.proposal import Proposal
     from kschedctl.whatif.changes.changes import Change
 
 
@@ -32,6 +33,7 @@ class ChangeStep(StepDescription, frozen=True):
         places: The workloads in which to make the changes, if `text` does not name them.
         scaled: The workload that gets more replicas, if any.
         origin: The candidates that `text` joins, with their test, if the step was found for one pod.
+        proposal: The advice of a finding or a cause that the step carries out, if any.
         purpose: What new nodes are for, such as `all pods to fit`. Reports say that if they follow another step.
         usage_notes: A sentence on what the pods use, for each request that the step lowers.
     """
@@ -47,6 +49,7 @@ class ChangeStep(StepDescription, frozen=True):
     origin: CandidateFix | None = None
     purpose: str = ""
     usage_notes: tuple[str, ...] = ()
+    proposal: Proposal | None = None
 
     @property
     def instructions(self) -> tuple[StepDescription, ...]:

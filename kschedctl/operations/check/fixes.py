@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import STILL_FAILS, FixOutcome
 from kschedctl.advice.search.proof import limited_by
+from kschedctl.causes.steps.fix_keys import FixKey, distinct_fixes
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.operations.check.risk_fixes import fixes_for_group
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk
@@ -21,7 +22,6 @@ from kschedctl.reports.check.model import Check, WorkloadRisk
 from kschedctl.reports.check.rows import has_shared_shortage, risk_rows, timing_doubt
 from kschedctl.reports.check.sentences import risk_state
 from kschedctl.reports.diagnostic.subject import Answer
-from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.compat_keys import with_risk_fixes
@@ -84,7 +84,7 @@ def with_fixes(
         combined = _combined_fix(report, parts, check_with)
         if combined is not None and combined.is_complete:
             fixes_by_group = {
-                index: [combined if fix.changes == combined.changes else fix for fix in fixes]
+                index: [combined if fix.key == combined.key else fix for fix in fixes]
                 for index, fixes in fixes_by_group.items()
             }
     report = _with_reported_fixes(report, fixes_by_group, combined)
@@ -115,7 +115,7 @@ def _with_tested_claims(
     """Let each fix claim only the groups that it was tested for, although its trials may block other workloads."""
 
     def limited(fix: Fix) -> Fix:
-        served = [index for index, own in fixes_by_group.items() if any(each.changes == fix.changes for each in own)]
+        served = [index for index, own in fixes_by_group.items() if any(each.key == fix.key for each in own)]
         fix = replace(fix, helps=fix.helps & {risk.workload for index in served for risk in open_groups[index]})
         return limited_by(fix, STILL_FAILS) if report.failing or len(served) < len(open_groups) else fix
 
@@ -132,8 +132,8 @@ def _parts_to_combine(report: Check, fixes_by_group: _FixesByGroup, *, only_firs
     """Return the first fix of the leading group, and then those of all groups, as far as they fail the check."""
     failing = sorted({risk.group for risk in report.failing})
     of_all = {index: fix for index in failing for fix in fixes_by_group.get(index, [])[:1]}
-    leading_changes = [fix.changes for fix in next(iter(fixes_by_group.values()))[:1]]
-    of_leading = {index: fix for index, fix in of_all.items() if fix.changes in leading_changes}
+    leading_keys = [fix.key for fix in next(iter(fixes_by_group.values()))[:1]]
+    of_leading = {index: fix for index, fix in of_all.items() if fix.key in leading_keys}
     needs_all = not only_first_step or _may_all_merge(report, fixes_by_group)
     if not of_leading:  # A fix for the others must not displace the first step.
         return []
@@ -141,8 +141,7 @@ def _parts_to_combine(report: Check, fixes_by_group: _FixesByGroup, *, only_firs
 
 
 def _with_reported_fixes(report: Check, fixes_by_group: _FixesByGroup, combined: Fix | None) -> Check:
-    all_fixes = chain(filter(None, [combined]), *fixes_by_group.values())
-    fixes = [duplicates[0] for duplicates in grouped(all_fixes, lambda fix: repr(fix.changes))]
+    fixes = distinct_fixes(chain(filter(None, [combined]), *fixes_by_group.values()))
     groups = list(report.groups)
     for index, group_fixes in fixes_by_group.items():
         groups[index] = with_risk_fixes(groups[index], group_fixes, check_fails=bool(report.failing))
@@ -198,8 +197,8 @@ def _combined_fix(report: Check, parts: Mapping[int, Fix], check_with: CheckWith
     return fix_for_all_parts(list(parts.values()), ask)
 
 
-def _merge_key(fixes: Sequence[Fix]) -> str:
-    return repr(fixes[0].changes) if fixes and fixes[0].removes_cause else ""
+def _merge_key(fixes: Sequence[Fix]) -> FixKey:
+    return fixes[0].key if fixes and fixes[0].removes_cause else ()
 
 
 def _merged_by_fix(report: Check, fixes_by_group: _FixesByGroup, apart: Container[int]) -> Check:

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import STILL_FAILS, FixOutcome
-from kschedctl.advice.search.proof import in_scenario, limited_by
+from kschedctl.advice.search.proof import limited_by
+from kschedctl.causes.steps.fix_keys import joined_fixes, with_advice_fixes
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults
@@ -17,7 +18,6 @@ from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.suggest.compat_keys import with_further_fixes
 from kschedctl.whatif.changes.changes import Change
 
 Rerun = Callable[[Sequence[Change]], ScenarioRun]
@@ -68,8 +68,9 @@ def _with_tested_advice(run: ScenarioRun, rerun: Rerun) -> ScenarioRun:
 
     trials = AdviceTrials(prepared.cluster, prepared.release, ask_with)
     results = trials.run(_answer_of(run.report))
-    fixes = in_scenario(results.fixes, run.report.name)
-    return _revised(replace(run, report=with_further_fixes(run.report, fixes), fixes=[*run.fixes, *fixes]), results)
+    if results.fixes:
+        run = run.with_fixes(with_advice_fixes(run.fixes, results.fixes))
+    return _revised(run, results)
 
 
 def _answer_of(scenario: ScenarioResult) -> Answer:
@@ -103,4 +104,4 @@ def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fi
         return FixOutcome(doubt=doubt)
 
     best = fix_for_all_parts(firsts, ask)
-    return [best, *(fix for fix in fixes if fix.changes != best.changes)] if best else list(fixes)
+    return joined_fixes([best], fixes) if best else list(fixes)

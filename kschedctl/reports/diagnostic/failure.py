@@ -15,7 +15,6 @@ from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, st
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.fixes import FixReport, RemedyChange
-from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
 from kschedctl.reports.model import Blocked, Caveat
 
@@ -114,10 +113,20 @@ def _shows_change(fix: FixReport, changed: Setting) -> bool:
     is_added = changed.source in BEFORE_RELEASE and changed.before == ""
     if is_added or fix.kinds[:1] == ["uncordon"]:
         return any(change.object == changed.object for change in fix.changes)
-    edits = (edit for step in fix.steps if has_trait(step.kind, Trait.UNDOES) for edit in step.edits)
-    return any(
-        changed.before and edit.object == changed.object and changed.before in " ".join(edit.added) for edit in edits
-    )
+    undoing_steps = (step for step in fix.steps if has_trait(step.kind, Trait.UNDOES))
+    if not changed.before or all(edit.object != changed.object for step in undoing_steps for edit in step.edits):
+        return False
+    operations = (operation for change in fix.changes if change.object == changed.object for operation in change.patch)
+    return any(_has_value(operation.get("value"), changed.before) for operation in operations)
+
+
+def _has_value(written: object, value: str) -> bool:
+    """Return whether what a patch writes is a value, or has it in one of its fields."""
+    if isinstance(written, dict):
+        return any(_has_value(child, value) for child in written.values())
+    if isinstance(written, list | tuple):
+        return any(_has_value(child, value) for child in written)
+    return value == (str(written).lower() if isinstance(written, bool) else str(written))
 
 
 def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport]:
@@ -126,7 +135,7 @@ def _fixes_for(cause: StatedCause, fixes: Sequence[FixReport]) -> list[FixReport
     def concerns_cause(fix: FixReport) -> bool:
         if {entry.stage for entry in cause.entries} == {"start"} and fix.kinds in (["pdb"], ["new-node"]):
             return False  # it lets a pod be evicted or scheduled, but not start
-        if any(proposal.instruction == fix.text for proposal in cause.proposals if proposal.is_repair):
+        if fix.proposal and fix.proposal.is_repair and fix.proposal in cause.proposals:
             return True
         if fix.helps:
             return not workloads.isdisjoint(fix.helps)
@@ -190,11 +199,8 @@ def _changed_objects(step: RemedyChange, fix: FixReport) -> set[NamedObject]:
 
 def _without_repeats(steps: Sequence[NextStep]) -> list[NextStep]:
     """Drop the alternatives that make the same edits or run the same commands as an earlier step."""
-
-    def effect(step: NextStep) -> str:
-        return repr([[*action.edits, *action.commands] or action.instruction for action in step.actions])
-
-    return [equal_steps[0] for equal_steps in grouped(steps, effect)]
+    effects = [[[*action.edits, *action.commands] or action.instruction for action in step.actions] for step in steps]
+    return [step for index, step in enumerate(steps) if effects[index] not in effects[:index]]
 
 
 def _follows_advice(fix: FixReport, cause: StatedCause) -> bool:

@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.fix_keys import distinct_fixes
 from kschedctl.causes.steps.kinds import FixKind, step_label
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
@@ -18,7 +19,6 @@ from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
 from kschedctl.reports.drain.scale_down_summary import with_scale_down_evidence
 from kschedctl.reports.drain.stored import drain_entries
 from kschedctl.reports.drain.upgrade_subject import with_upgrade_subject
-from kschedctl.reports.grouping import grouped
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
@@ -45,8 +45,7 @@ def drain_answer(report: Drain) -> Answer:
     if report.passes_with and report.passes_with.leaves_pods_pending:
         # Whoever drains the only node expects its pods to wait, and needs no second node.
         fixes = [fix for fix in fixes if FixKind.NEW_NODE not in fix.kinds]
-    distinct_fixes = [same[0] for same in grouped(fixes, lambda fix: fix.text)]
-    answer = replace(Answer.of(report, distinct_fixes), blocked=entries)
+    answer = replace(Answer.of(report, distinct_fixes(fixes)), blocked=entries)
     return _without_untested_advice(answer) if report.passes_with else answer
 
 

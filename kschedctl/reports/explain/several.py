@@ -111,8 +111,7 @@ def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Exp
     others = [report for report in reports if report is not root and report.verdict == "no" and report.searched]
     fixes = [
         fix
-        if root.group
-        or all(any(own.is_complete and own.changes == fix.changes for own in other.fixes) for other in others)
+        if root.group or all(any(own.is_complete and own.key == fix.key for own in other.fixes) for other in others)
         else beside_other_failures(fix, fix.proof)
         for fix in root.fixes
     ]

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.fix_keys import joined_fixes
 from kschedctl.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
@@ -144,8 +145,7 @@ def _fixes(report: Gate) -> list[FixReport]:
                 from kschedctl.advice.search.proof import beside_other_failures  # slow to import
 
                 own_fixes = [beside_other_failures(fix, fix.proof) for fix in own_fixes]
-            known_texts = {fix.text for fix in fixes}
-            fixes += [fix for fix in own_fixes if fix.text not in known_texts]
+            fixes = joined_fixes(fixes, own_fixes)
     return fixes
 
 

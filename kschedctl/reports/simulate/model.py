@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Annotated, Literal
+from collections.abc import Callable, Iterable, Iterator
+from typing import Annotated, Any, Literal, Self
 
 from msgspec import field
 from msgspec.structs import replace
@@ -420,6 +420,25 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
         own = [workload for workload in self.workloads if workload.source]
         is_complete = bool(own) and all(workload.placed == workload.wanted for workload in own)
         return is_complete and self.only_already_pending and not (self.cluster.blockers or self.not_judged)
+
+    def with_revised_parts(self, revise: Callable[[Any], Any]) -> Self:
+        """Return a copy with revised pending pods and pod groups."""
+        report = replace(self, pending=list(map(revise, self.pending)), groups=list(map(revise, self.groups)))
+        return report.with_fixes_in_details()
+
+    def with_fixes_in_details(self) -> Self:
+        """Repeat the fixes of pending pods in their explanations, if the report has those."""
+        if not any(pod.detail for pod in self.pods):
+            return self
+        groups = {name: group for group in self.pending for name in group.pods if group.fixes}
+
+        def with_fixes(pod: PodPlacement) -> PodPlacement:
+            if pod.detail is None or (group := groups.get(f"{pod.namespace}/{pod.name}")) is None:
+                return pod
+            detail = replace(pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly")
+            return replace(pod, detail=detail.with_only_savable_fixes())
+
+        return replace(self, pods=list(map(with_fixes, self.pods)))
 
     def brief(self) -> Simulation:
         """Return a copy without per-node data."""

@@ -92,6 +92,7 @@ def fix_report(fix: Fix) -> FixReport:
         doubt=fix.doubt,
         may_be_refused=fix.may_be_refused,
         placement=_placement(fix) if is_for_workload else None,
+        proposal=fix.proposal,
     )
 
 

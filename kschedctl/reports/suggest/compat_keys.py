@@ -23,13 +23,14 @@ from kschedctl.causes.steps.edits import (
     PodPatch,
     Reference,
 )
+from kschedctl.causes.steps.fix_keys import with_advice_fixes
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.loss import loss_sentences
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_sentences
-from kschedctl.reports.fixes import ONE_POD_NOTE, FixReport, is_complete
+from kschedctl.reports.fixes import ONE_POD_NOTE, FixReport
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.model import (
     ChangeReport,
@@ -60,17 +61,12 @@ def with_fixes(report: _Part, fixes: Sequence[Fix], key: str = "fixes", suggesti
 
 
 def with_further_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:
-    """Return a report, or a part of one, with fixes for the question after those that it has.
-
-    They go first if they make the question pass, no earlier fix does, and they are no workaround.
-    """
+    """Return a report with the fixes that have come from testing its advice."""
     fields: Any = report  # Each kind of report declares its own `fixes`.
-    reports = list(map(fix_report, fixes))
-    leads = is_complete(reports) and not reports[0].is_workaround and not is_complete(fields.fixes)
-    if hasattr(report, "remedies"):
-        remedies = remedy_reports(reports)
-        report = replace(report, remedies=[*remedies, *fields.remedies] if leads else [*fields.remedies, *remedies])
-    return replace(report, fixes=[*reports, *fields.fixes] if leads else [*fields.fixes, *reports])
+    reports = with_advice_fixes(fields.fixes, list(map(fix_report, fixes)))
+    if fixes and hasattr(report, "remedies"):
+        report = replace(report, remedies=remedy_reports(reports))
+    return replace(report, fixes=reports)
 
 
 def with_pod_fixes(report: _Part, fixes: Sequence[Fix]) -> _Part:

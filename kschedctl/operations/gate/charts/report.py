@@ -67,9 +67,8 @@ def _with_fixes(
     scenario = replace(scenario, fixes=fixes, remedies=remedy_reports(fixes))
     if (simulation := scenario.simulation) is None:
         return scenario
-    pending = [replace(group, fixes=restated(group.fixes), suggestions=[]) for group in simulation.pending]
-    groups = [replace(group, fixes=restated(group.fixes), suggestions=[]) for group in simulation.groups]
-    return replace(scenario, simulation=replace(simulation, pending=pending, groups=groups))
+    simulation = simulation.with_revised_parts(lambda part: replace(part, fixes=restated(part.fixes), suggestions=[]))
+    return replace(scenario, simulation=simulation)
 
 
 class _Templates:

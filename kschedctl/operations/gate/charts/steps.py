@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.advice.search.proof import as_assumed
+from kschedctl.causes.steps.fix_keys import FixKey, joined_fixes
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES
 from kschedctl.gitops.charts.values import Assignment, ValueChange, value_of
@@ -50,7 +51,7 @@ class ChartSteps:
         self._label = session.target.label
         self._report = report
         self._ask_again = ask_again
-        self._outcomes: dict[str, tuple[dict[FieldChange, list[ValueChange]], ScenarioResult] | None] = {}
+        self._outcomes: dict[FixKey, tuple[dict[FieldChange, list[ValueChange]], ScenarioResult] | None] = {}
 
     def restated(self, fixes: Sequence[FixReport]) -> list[FixReport]:
         """Return the fixes that pass their test as values, or need none. Those that need another template are last."""
@@ -71,8 +72,7 @@ class ChartSteps:
         if self._smaller_release.risk == "disruptive":
             return [*restated, self._smaller_release]
         leading = [first] if first and is_usable else []
-        others = (fix for fix in restated if fix not in leading and fix.changes != self._smaller_release.changes)
-        return [*leading, self._smaller_release, *others]
+        return joined_fixes([*leading, self._smaller_release], restated)
 
     @cached_property
     def _smaller_release(self) -> FixReport | None:
@@ -97,7 +97,7 @@ class ChartSteps:
         if not self._edits_chart(fix):
             yield fix
             return
-        if (key := repr(fix.changes)) not in self._outcomes:
+        if (key := fix.key) not in self._outcomes:
             if len(self._outcomes) >= _MAX_FIXES and not is_required:
                 return
             self._outcomes[key] = self._outcome(fix)

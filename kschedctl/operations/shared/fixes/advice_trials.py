@@ -77,16 +77,13 @@ class AdviceTrials(Struct, frozen=True):
     ) -> list[AdviceResult]:
         """Return the results of the proposals that pass, or else of the first that is known to fail."""
         definitions = definitions_of(self.cluster, self.release)
-        steps = []
-        proposal_by_changes = {}
-        for proposal in proposals:
-            if (step := step_of_proposal(proposal, definitions)) and definitions.can_make(step.changes):
-                steps.append(step)
-                proposal_by_changes[repr(list(map(definitions.as_sent, step.changes)))] = proposal
+        all_steps = (step_of_proposal(proposal, definitions) for proposal in proposals)
+        steps = tuple(step for step in all_steps if step and definitions.can_make(step.changes))
 
         def ask(changes: Sequence[Change]) -> FixOutcome:
+            proposal = next(step.proposal for step in steps if list(map(definitions.as_sent, step.changes)) == changes)
+            assert proposal is not None
             after = self.ask_with(changes)
-            proposal = proposal_by_changes[repr(changes)]
             is_still_refused = any(
                 caveat.stage == "apply" and proposal in caveat.proposals for caveat in after.caveats
             )
@@ -96,8 +93,8 @@ class AdviceTrials(Struct, frozen=True):
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
         blocked = [key_of_named(obj) for obj in problem.workloads]
-        fixes = tested_advice(tuple(steps), definitions, ask, blocked)
-        results = [AdviceResult(problem.source, proposal_by_changes[repr(fix.changes)], fix) for fix in fixes]
+        fixes = tested_advice(steps, definitions, ask, blocked)
+        results = [AdviceResult(problem.source, fix.proposal, fix) for fix in fixes if fix.proposal]
         return [result for result in results if result.passes] or results[:1]
 
 

@@ -386,7 +386,8 @@ class Advice:
             if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
         }
         groups_of_pending = [with_pod_fixes(group, by_position.get(i, [])) for i, group in enumerate(report.pending)]
-        return _with_details(replace(report, pending=groups_of_pending, groups=groups))
+        report = replace(report, pending=groups_of_pending, groups=groups)
+        return report.with_fixes_in_details() if isinstance(report, Simulation) else report
 
     def _is_alone(self, pod: TrackedPod) -> bool:
         is_unschedulable = pod.outcome is Outcome.UNSCHEDULABLE and pod.record is not None
@@ -426,22 +427,3 @@ class Advice:
         fixes = [fix for fix in find_fixes(for_workload) if unwanted.isdisjoint(fix.kinds)]
         self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
         return fixes
-
-
-def _with_details(report: ReportT) -> ReportT:
-    """Repeat the fixes of pending pods in their explanations, if the report has those."""
-    if not isinstance(report, Simulation) or not any(pod.detail for pod in report.pods):
-        return report
-    groups = {name: group for group in report.pending for name in group.pods if group.fixes}
-    pods = [
-        replace(
-            pod,
-            detail=replace(
-                pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly"
-            ).with_only_savable_fixes(),
-        )
-        if pod.detail and (group := groups.get(f"{pod.namespace}/{pod.name}"))
-        else pod
-        for pod in report.pods
-    ]
-    return replace(report, pods=pods)

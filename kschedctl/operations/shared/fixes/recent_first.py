@@ -34,9 +34,9 @@ def with_recent_first(
     abandoned -= {pod.workload for pod in first.unscheduled if not pod.was_pending}  # the question has changed these
     if not abandoned or abandoned.issuperset(key_of_named(entry.workload) for entry in blocked):
         return list(fixes)
-    complete = {repr(fix.changes): fix for fix in fixes if fix.is_complete}
+    complete = {fix.key: fix for fix in fixes if fix.is_complete}
     for_recent = [
-        complete.get(repr(fix.changes)) or limited_by(fix, STILL_FAILS)
+        complete.get(fix.key) or limited_by(fix, STILL_FAILS)
         for fix in _fixes_without(abandoned, prepared, main, first)
     ]
     helped = {key for fix in for_recent for key in fix.helps}
