@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
+from kschedctl.causes.steps.candidate import pod_patches
 from kschedctl.causes.steps.candidate_fix import Verification, joined_instructions
 from kschedctl.causes.steps.description import highest_risk
 from kschedctl.causes.steps.fix_keys import FixKey, fix_key
@@ -136,6 +137,11 @@ class Fix(Struct, frozen=True):
         if self.definitions is None:
             return [change for fix in self.combined_fixes for change in fix._saved_changes] or self.changes
         return [part for change in self.changes for part in self.definitions.as_separate_patches(change)]
+
+    @property
+    def lacks_patch(self) -> bool:
+        """Whether it edits a setting that the pod has and its template lacks, so that it is only an instruction."""
+        return bool(pod_patches(self.candidates)) and not self.changes
 
     @property
     def proposal(self) -> Proposal | None:

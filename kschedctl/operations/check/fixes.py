@@ -67,9 +67,12 @@ def with_fixes(
     is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
     count = min(_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE, len(open_groups))
     fixes_by_group: _FixesByGroup = {}
+    unpatched: _FixesByGroup = {}
     shared = _fixes_for_all_pools(risks, open_groups, first.group)
     for index in dict.fromkeys([first.group, *range(count)]):
         fixes = shared[index] if index in shared else fixes_for_group(risks, open_groups[index])
+        unpatched[index] = [limited_by(fix, STILL_FAILS) for fix in fixes if fix.lacks_patch]
+        fixes = [fix for fix in fixes if not fix.lacks_patch]
         if is_small and not fixes:
             results = _advice_results(report, index, risks, check_with)
             report = _with_revised_advice(report, results)
@@ -87,7 +90,7 @@ def with_fixes(
                 index: [combined if fix.key == combined.key else fix for fix in fixes]
                 for index, fixes in fixes_by_group.items()
             }
-    report = _with_reported_fixes(report, fixes_by_group, combined)
+    report = _with_reported_fixes(report, fixes_by_group, combined, unpatched)
     return _merged_by_fix(report, fixes_by_group, apart=shared if len(shared) > 1 else ())
 
 
@@ -140,11 +143,15 @@ def _parts_to_combine(report: Check, fixes_by_group: _FixesByGroup, *, only_firs
     return [of_leading, of_all] if needs_all and len(of_all) > len(of_leading) else [of_leading]
 
 
-def _with_reported_fixes(report: Check, fixes_by_group: _FixesByGroup, combined: Fix | None) -> Check:
+def _with_reported_fixes(
+    report: Check, fixes_by_group: _FixesByGroup, combined: Fix | None, unpatched: _FixesByGroup
+) -> Check:
+    """A script must be able to apply the report's own fixes, so those without a patch stay in their groups."""
     fixes = distinct_fixes(chain(filter(None, [combined]), *fixes_by_group.values()))
     groups = list(report.groups)
     for index, group_fixes in fixes_by_group.items():
-        groups[index] = with_risk_fixes(groups[index], group_fixes, check_fails=bool(report.failing))
+        shown = group_fixes or unpatched.get(index, [])
+        groups[index] = with_risk_fixes(groups[index], shown, check_fails=bool(report.failing))
     return replace(report, groups=groups, fixes=list(map(fix_report, fixes)))
 
 

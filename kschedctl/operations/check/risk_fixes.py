@@ -142,11 +142,15 @@ def _stuck_fixes(cluster: Cluster, group: Sequence[FoundRisk]) -> list[Fix]:
     requests = [request for key in keys for request in StuckWorkloads(cluster, None, key).pending]
     if not (first.cycles and requests):  # the API server refuses the pods
         return fixes_for_all(cluster, (), keys)
-    if len({request.owner for request in requests}) > 1:
-        return fixes_for_all(cluster, requests)
-    report = explain_request(requests[0], None, with_node_capacities=False)
-    fixes = fixes_for_pod(requests[0], report, cause, None, DEFAULT_LIMITS, COSTS)
-    return [for_whole_question(fix) for fix in fixes if definitions_of(cluster).can_make(fix.changes)]
+    are_several = len({request.owner for request in requests}) > 1
+    if are_several and (fixes := fixes_for_all(cluster, requests)):
+        return fixes
+    request = next((request for request in requests if request.owner == first.workload), requests[0])
+    report = explain_request(request, None, with_node_capacities=False)
+    fixes = fixes_for_pod(request, report, cause, None, DEFAULT_LIMITS, COSTS)
+    # Only the search for one pod finds what has no patch, since that cannot be simulated for its workload.
+    written = [] if are_several else [fix for fix in fixes if definitions_of(cluster).can_make(fix.changes)]
+    return list(map(for_whole_question, written or (fix for fix in fixes if fix.lacks_patch)))
 
 
 def _suspect_targets(risks: ClusterRisks, group: Sequence[FoundRisk]) -> set[str] | None:

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
+from kschedctl.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.report_object import NamedObject
@@ -151,6 +152,7 @@ def summary_document(
     subject, answer = merged_diagnosis([(explain_subject(report), explain_answer(report)) for report in reports])
     if any(report.verdict == "no" for report in reports[1:]) or not answer.fixes:
         answer = replace(answer, fixes=[fix for fix in fixes if fix.is_complete] or fixes)
+        answer = replace(answer, fixes=_with_unpatched(answer.fixes, reports))
     fitting = list(filter(_fits, reports))
     if first.not_started and first.not_started.starting:
         activity = starting_activity([report.not_started for report in reports if report.not_started])
@@ -185,6 +187,16 @@ def summary_document(
         nodes=first.nodes or [NamedNode(report.selected_node) for report in reports if report.selected_node],
     )
     return with_diagnostic(document, subject, answer, context)
+
+
+def _with_unpatched(fixes: Sequence[FixReport], reports: Sequence[Explanation]) -> Sequence[FixReport]:
+    """Add the fixes of single pods that have no patch, since a search for several cannot simulate those."""
+    unpatched = [fix for report in reports for fix in report.pod_fixes if fix.helps and not fix.changes]
+    if not unpatched or any(fix.is_complete for fix in fixes):
+        return fixes
+    from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
+
+    return joined_fixes(fixes, (beside_other_failures(fix, fix.proof) for fix in unpatched))
 
 
 def overview_documents(
@@ -232,9 +244,9 @@ def stuck_overview(
     )
     first = reports[0]
     total = total_text(rows, is_predicted=bool(first.cluster.changes))
-    subject, answer = with_overview(
-        subject, answer, rows, total, find_fixes(rows[0].workloads if are_unrelated else ())
-    )
+    leading = [report for report, _, own in failures if own.blocked[0].workload in rows[0].workloads]
+    fixes = _with_unpatched(find_fixes(rows[0].workloads if are_unrelated else ()), leading)
+    subject, answer = with_overview(subject, answer, rows, total, fixes)
     warnings = [*subject.warnings, *_other_pods_text(reports[1:], answer)]
     document = ReportDocument(
         header_line=header_line(first, context.now),
