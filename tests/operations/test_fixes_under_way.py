@@ -82,6 +82,14 @@ def test_larger_fix_precedes_the_one_that_leaves_a_doubt():
     assert [(added_nodes(fix), fix["proof"]) for fix in (larger, smaller)] == [(2, "passes"), (1, "assumed")]
 
 
+def test_scenario_and_gate_list_the_same_fixes():
+    report = answer("gate", [*ENGINE, *terminating(360)], [web(8)])
+    (own,) = report["scenarios"]
+
+    assert [fix | {"scenario": None} for fix in report["fixes"]] == own["fixes"]
+    assert [remedy["changes"] for remedy in own["remedies"]] == [fix["steps"] for fix in own["fixes"]]
+
+
 def test_fix_leaves_room_for_the_pods_of_a_node_that_is_down():
     neighbors = [tainted_node("d1", UNREACHABLE, effect="NoExecute"), *deployment("engine", ["d1"] * 3)]
 

@@ -1,4 +1,4 @@
-"""Order the fixes of a question by their drawbacks, and leave out those that add nothing. Reports keep this order."""
+"""Order the fixes of one search by their drawbacks, and leave out those that add nothing."""
 
 from __future__ import annotations
 
