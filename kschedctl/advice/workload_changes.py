@@ -345,8 +345,8 @@ def deletion_clause(changes: Sequence[Change]) -> str:
     patched = {change.reference for change in changes if isinstance(change, JsonPatch)}
     deleted = [change.reference for change in changes if isinstance(change, Delete) and is_pod_deletion(change)]
     count = len(set(deleted) - patched) if patched else 0  # A bare pod is deleted before its manifest is applied.
-    pods = "pending pod" if count == 1 else plural(count, "pending pod")
-    return f"Then delete the {pods}, which would keep the old spec." if count else ""
+    pods = "pending pod, so that it is" if count == 1 else f"{plural(count, 'pending pod')}, so that they are"
+    return f"Then delete the {pods} recreated with the change." if count else ""
 
 
 def _eviction_outcome(displacement: PodDisplacement) -> str:
@@ -365,8 +365,14 @@ def _displacement_clauses(fix: CandidateFix) -> Iterator[str]:
             _, _, pod_name = displacement.pod.rpartition("/")
             yield f"pod {pod_name} {_eviction_outcome(displacement)}"
     if result.victims:
-        are_rescheduled = result.rescheduled_victims == len(result.victims)
-        outcome = ", which can be rescheduled" if are_rescheduled else ""
-        yield f"it preempts {format_names(result.victims, 2)}{outcome}"
+        yield f"it preempts {format_names(result.victims, 2)}{_outcome_for_victims(fix)}"
+
+
+def _outcome_for_victims(fix: CandidateFix) -> str:
+    """Return the clause that follows the names of the preempted pods."""
+    result = fix.verification
+    if result.stranded_victims == len(result.victims):
+        return ", which cannot be rescheduled on the present nodes"
     if result.stranded_victims:
-        yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled on the present nodes"
+        return f", of which {result.stranded_victims:,} cannot be rescheduled on the present nodes"
+    return ", which can be rescheduled" if result.rescheduled_victims == len(result.victims) else ""

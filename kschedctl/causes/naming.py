@@ -17,11 +17,10 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, REGION, ZONE
+from kschedctl.objects.well_known import DOMAIN_NOUNS, ZONE
 from kschedctl.workloads import WorkloadKey
 
 _SHORT_KINDS: Final = {"PersistentVolumeClaim": "PVC", "PersistentVolume": "PV", "Pod": "pod", "Node": "node"}
-_DOMAIN_NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone", REGION: "region"}
 _MAX_VALUES: Final = 3
 _MAX_REPEATED_KEY_LENGTH: Final = 16
 USABLE: Final = "it can use"
@@ -64,7 +63,7 @@ def pools_scope(nodes: Iterable[Node]) -> str:
 
 def domain_noun(topology_key: str) -> str:
     """Return what a topology key divides the cluster into, such as `zone`."""
-    return _DOMAIN_NOUNS.get(topology_key, f"{topology_key} value")
+    return DOMAIN_NOUNS.get(topology_key, f"{topology_key} value")
 
 
 def requirement_text(key: str, operator: str, values: Sequence[str]) -> str:

@@ -128,4 +128,5 @@ def _step_for_running_pod(wait: LateWait, holder: Holder) -> str:
     if wait.is_for_own_pods:
         longer = ", or raise progressDeadlineSeconds" if wait.limit is Deadline.PROGRESS else ""
         return f"{add} for the old and new pods together{longer}"
-    return f"{add}, or change {holder.workload.in_words} first, in a release of its own"
+    earlier_release = f"change {holder.workload.in_words} first, in a release of its own"
+    return f"{add} for the pods of {wait.workload.in_words}, or {earlier_release}"

@@ -181,7 +181,7 @@ KINDS: tuple[Kind, ...] = (
         core.PodDisruptionBudget,
         "poddisruptionbudgets.policy",
         "pdb",
-        if_missing="assuming no PDB in the cluster limits preemption or drains",
+        if_missing="assuming that no PDB protects any pod",
     ),
     _namespaced(
         apps.ReplicationController, "replicationcontrollers", "rc", is_workload=True, if_missing=_SPREADING_EFFECT

@@ -13,6 +13,8 @@ REGION: Final = "topology.kubernetes.io/region"
 BETA_ZONE: Final = "failure-domain.beta.kubernetes.io/zone"
 BETA_REGION: Final = "failure-domain.beta.kubernetes.io/region"
 TOPOLOGY_LABELS: Final = (BETA_ZONE, BETA_REGION, ZONE, REGION)
+DOMAIN_NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone", REGION: "region"}
+"""What a topology key divides the cluster into."""
 ZONE_SEPARATOR: Final = "__"
 """Separates the zones in a multi-zone PersistentVolume's label."""
 

@@ -54,14 +54,14 @@ def _crash_wording(pod: Pod, evidence: tuple[str, ...]) -> Wording:
     statuses = pod.status.all_container_statuses
     status = next((status for status in statuses if status.failure_reason or status.has_crashed_again), None)
     container = f"container {status.name}" if status and status.name else "its container"
+    command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
     if status is None or status.last_exit is None or status.last_exit.reason != "OOMKilled":
-        command = join(["kubectl", "logs", pod.name, "--previous", "--all-containers", "-n", pod.namespace])
         return Wording(f"{container} keeps crashing", evidence, "Read the logs of the last crash", (command,))
     reason = f"{container} keeps crashing, and was last OOMKilled"
     # The reason is the same if the node runs out of memory, so this does not claim that the limit was reached.
     if limit := pod.spec.memory_limit_of(status.name):
-        advice = f"Raise resources.limits.memory of {container}, or make it use less"
-        return Wording(f"{reason} with a memory limit of {limit}", evidence, advice, asides=evidence)
+        advice = f"Raise resources.limits.memory of {container} above {limit}. If it should need less, read its logs"
+        return Wording(f"{reason} with a memory limit of {limit}", evidence, advice, (command,), asides=evidence)
     advice = f"Request the memory that {container} needs, or make it use less. It has no memory limit of its own"
     return Wording(reason, evidence, advice, asides=evidence)
 

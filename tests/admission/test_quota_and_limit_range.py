@@ -115,7 +115,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(run, effects):
             "a ResourceQuota may delay the last pod of Deployment default/web",
             id="a surge that comes later",
         ),
-        pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),
+        pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "with 2 updated pods", id="no surge"),
     ],
 )
 def test_full_quota_blocks_or_delays_rolling_update_surge(run, effects, strategy, code, text):

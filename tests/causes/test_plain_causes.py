@@ -58,7 +58,7 @@ NEVER = {
         ([], pod("p", memory="512Mi"), "512Mi is more than the node's 512M"),
         ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains 3, but there are fewer nodes"),
         ([spread("a", "n1")], spread("p"), "needs the next pod on node n2"),
-        ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'on nodes "0" and n2'),
+        ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'on one of the nodes "0" and n2'),
         (
             [NEVER, pod("pause", "n1", cpu="4", priority=-10)],
             pod("p", cpu="1", priorityClassName="never"),

@@ -130,7 +130,7 @@ _OTHERS = {
     "23-rolling-update-leaves-skew": (
         ("simulate", "release.yaml", "--rollout", "rolling"),
         [
-            "steps: 5 updated",
+            "with 5 updated pods",
             "also counts old pods, so a rollout can end uneven",
             "This one ends with 2, 2, 1 (skew 1, maxSkew 1). No change is needed now",
             "set matchLabelKeys: [pod-template-hash]",

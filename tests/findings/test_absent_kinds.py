@@ -180,7 +180,7 @@ class TestExplain:
     def test_caveat_includes_kubectl_command_and_assumption(self, load):
         exported = [node(name, memory="8148236Ki") for name in "ab"]
         (caveat,) = explain_pod(load(*exported, *FULL), made(pod("p", priority=9, **SMALL))).cluster.caveats
-        assert caveat.reason.endswith("assumes no PDB in the cluster limits preemption or drains")
+        assert caveat.reason.endswith("assumes that no PDB protects any pod")
         assert caveat.commands[0].startswith("kubectl get poddisruptionbudgets -A")
 
     @pytest.mark.parametrize(

@@ -203,7 +203,7 @@ def _emptiest_domains_and_nodes(spread: HardConstraintCounts, attempt: FailedAtt
 def _skew_remark(emptiest: list[str], obstacles: list[ReasonGroup], attempt: FailedAttempt) -> Remark:
     """Word the `obstacles` in the `emptiest` domains."""
     noun = domain_noun(attempt.main.cause.key)
-    place = f"{noun}s {listed(emptiest, 2)}" if len(emptiest) > 1 else f"{noun} {emptiest[0]}"
+    place = f"one of the {noun}s {listed(emptiest, 2)}" if len(emptiest) > 1 else f"{noun} {emptiest[0]}"
     preposition = "on" if noun == "node" else "in"
     problems = list(dict.fromkeys(_obstacle_text(reason, attempt) for reason in obstacles))
     if len(problems) > 1 and all(reason.cause.code == CauseCode.UNTOLERATED_TAINT for reason in obstacles):

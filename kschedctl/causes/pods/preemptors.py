@@ -259,8 +259,8 @@ def _describe_preemption(
     reversals = outranking_fixes(facts.workload, max(priorities), cluster.objects.all(PriorityClass).values())
     return PreemptorsInTheWay(
         "Preempted",
-        f"a pod {tense} preempted by {names}, which has priority {min(priorities)} "
-        f"while the pod has {facts.pod.pod.priority}",
+        f"a pod with priority {facts.pod.pod.priority} {tense} preempted by {names}, "
+        f"which has priority {min(priorities)}",
         "" if is_intended else hint,
         tuple(filter(None, settings)),
         preemptors=preemptors,

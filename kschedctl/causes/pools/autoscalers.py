@@ -60,7 +60,7 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.details`."""
         yield Remark("UnusableNode", f"the pod does not fit on {self.node.name}, because {self.node.text}")
         if self.node.obstacle != "resource":  # A device can fail to register on a single node.
-            yield Remark("NoScaleUp", "waiting for another such node does not help")
+            yield Remark("NoScaleUp", "another new node would have the same problem")
 
     def summary(self) -> str:
         """See `BlockCause.summary`."""
@@ -73,6 +73,11 @@ class NewNodeUnusable(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         return _HINTS[self.node.obstacle].format(node=self.node.name, pool=pool_title(self.autoscaler, self.pool))
+
+    def hint_commands(self) -> list[str]:
+        """Show the node, if the hint is about what that node has or lacks."""
+        is_about_node = self.node.obstacle in ("resource", "taint", "startup", "label")
+        return [kubectl_command("describe", "node", self.node.name)] if is_about_node else []
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""

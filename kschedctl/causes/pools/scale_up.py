@@ -38,10 +38,11 @@ from kschedctl.objects.pod_requests import CPU
 from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import amount_phrase, format_quantity, format_resource_amount
+from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE, OS, TOPOLOGY_LABELS
 from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.own_nodes import node_demands
+from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.whatif.own_pools import OwnPools, is_at_limit, own_pools
 from kschedctl.workloads import WorkloadKey
 
@@ -51,6 +52,8 @@ NODE_CHANGES: Final = frozenset(
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
 _NEARLY_EQUAL_RATIO: Final = 0.95
 _SELECTOR_CODES: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
+_DERIVED_LABELS: Final = frozenset({OS, ARCH, INSTANCE_TYPE, *TOPOLOGY_LABELS})
+"""The labels that Cluster Autoscaler takes from a group's instance type and zone, so that no tag must declare them."""
 
 
 class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
@@ -420,11 +423,22 @@ def _recorded_refusal(facts: PodFacts) -> Iterator[Offer]:
     groups = [reason.pool for reason in facts.pools.unknown]
     if not groups:
         return
-    hint = (
-        f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare every label and "
-        "resource that the pod needs. Cluster Autoscaler knows an empty group only from those, or for an EKS managed "
-        "group through the permission eks:DescribeNodegroup"
-    )
     reason = "Cluster Autoscaler declined to add a node, although a node group is empty"
-    yield Remark("ScaleUpDeclined", "", hint, reason=reason)
+    yield Remark("ScaleUpDeclined", "", _declaration_hint(groups, facts.demands), reason=reason)
     yield replace(facts.symptom, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
+
+
+def _declaration_hint(groups: Sequence[str], demands: NodeDemands) -> str:
+    """Name what an empty group must declare for the pod, because Cluster Autoscaler has no node to learn it from."""
+    selected = (demands.spec.node_selector or {}).items()
+    labels = [f"{key}={value}" for key, value in selected if key not in _DERIVED_LABELS]
+    resources = demands.extended_resources
+    needs = [*(f"the label {label}" for label in labels), *(f"the resource {name}" for name in resources)]
+    tags = [*(f"label/{label}" for label in labels), *(f"resources/{name}" for name in resources)]
+    declaration = listed(needs) if needs else "every label and resource that the pod needs"
+    sentences = [
+        f"Check that the cloud tags or template of node group {format_names(groups, 2)} declare {declaration}",
+        f"On AWS, such a tag is k8s.io/cluster-autoscaler/node-template/{tags[0]}" if tags else "",
+        "For an EKS managed group, Cluster Autoscaler can use the permission eks:DescribeNodegroup instead",
+    ]
+    return ". ".join(filter(None, sentences))

@@ -8,9 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from math import ceil
+from typing import Final
 
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.proposal import Proposal, ProposedPatch
@@ -22,6 +25,8 @@ from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.disruption.drain import BlockingPdb
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.readiness import is_ready
+
+_MAX_PODS_IN_COMMAND: Final = 5
 
 
 def selected_pods(store: Store, pdb: PdbState) -> list[Pod]:
@@ -39,7 +44,10 @@ def pdb_wording(store: Store, pdb: PdbState, blocking: BlockingPdb, facts: Seque
     are_bare = bool(pods) and not any(pod.metadata.controller for pod in pods)
     if are_bare and all(pod.spec.restart_policy in ("Never", "OnFailure") for pod in pods):
         evidence.append("Its pods there run once and have no controller. --force does not bypass a PDB.")
-        return Wording(reason, tuple(evidence), "Wait until those pods end. Nothing would recreate them")
+        names = [pod.name for pod in pods]
+        advice = f"Wait for {format_names(names, 2)} to finish, because nothing recreates a pod without a controller"
+        status_command = kubectl_command("get", "pod", *names[:_MAX_PODS_IN_COMMAND], namespace=pdb.source.namespace)
+        return Wording(reason, tuple(evidence), advice, (status_command,))
     outcome = "would wait forever to evict" if blocking.waits_forever else "cannot evict"
     evidence.append(f"The drain {outcome} {format_names(blocking.pods, 2)}.")
     advice, *commands = _advice_and_commands(store, pdb, blocking)
@@ -149,10 +157,7 @@ def _advice_and_commands(store: Store, pdb: PdbState, blocking: BlockingPdb) -> 
     if blocking.pending_pods:
         return [f"Before draining, fix what keeps {format_names(blocking.pending_pods, 2)} pending"]
     if (operator := pdb.source.metadata.controller) and pdb.healthy >= pdb.expected_pods:
-        return [
-            f"Add a replica in {operator.kind} {operator.name}, or turn off its PDB there and accept downtime. "
-            "Its operator would undo an edit of the PDB, but may lift it by itself after a cordon"
-        ]
+        return _advice_for_owned_pdb(pdb, operator)
     if spec.min_available is None and spec.max_unavailable is None:
         return [f"Ask the owner of {title} to set minAvailable or maxUnavailable"]
     if not pdb.expected_pods:
@@ -175,6 +180,22 @@ def _advice_and_commands(store: Store, pdb: PdbState, blocking: BlockingPdb) -> 
             "delete the pod while its node is cordoned. If it is a primary, switch over first"
         ]
     return [f"Ask the owner of {title} whether it can allow one disruption"]
+
+
+def _advice_for_owned_pdb(pdb: PdbState, owner: OwnerReference) -> list[str]:
+    """Return the advice and its command for a PDB that an operator maintains."""
+    spec = pdb.source.spec
+    allows_none_at_any_size = spec.max_unavailable in (0, "0%") or spec.min_available == "100%"
+    name = f"{owner.kind} {owner.name}"
+    change = f"Relax the PDB in {name}, or turn it off there and accept downtime"
+    if not allows_none_at_any_size:
+        change = f"Add a replica in {name}, or turn off its PDB there and accept downtime"
+    group = owner.api_version.rpartition("/")[0]
+    resource = ".".join(filter(None, [owner.kind.lower(), group]))
+    return [
+        f"{change}. The operator would undo an edit of the PDB itself. Some operators relax it after a cordon",
+        kubectl_command("edit", resource, owner.name, namespace=pdb.source.namespace),
+    ]
 
 
 def overlap_wording(store: Store, pod: PodOnDrainedNode) -> Wording:

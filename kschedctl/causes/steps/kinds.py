@@ -185,7 +185,7 @@ class FixKind(StrEnum):
         "selector-relax",
         2.5,
         Risk.DISRUPTIVE,
-        "The pods can then run on nodes that they excluded.",
+        "The pods can then also run on other nodes.",
         Trait.LOWERS_DEMANDS,
     )
     LABEL_NODE = ("label-node", 2.5, Risk.TRADE_OFF, "Other pods will rely on the label, so it must be true.")
@@ -197,7 +197,7 @@ class FixKind(StrEnum):
         "selector-drop",
         3,
         Risk.DISRUPTIVE,
-        "The pods can then run on nodes that they excluded.",
+        "The pods can then also run on other nodes.",
         Trait.LOWERS_DEMANDS,
     )
     AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "That weakens the placement rule.", Trait.LOWERS_DEMANDS)

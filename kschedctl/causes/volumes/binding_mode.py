@@ -11,6 +11,7 @@ from typing import Final
 
 from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import MISPLACED_VOLUME, FailedAttempt
+from kschedctl.causes.naming import kubectl_command
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
@@ -37,9 +38,10 @@ def misplaced_volume(attempt: FailedAttempt) -> Iterator[Remark]:
         )
         yield Remark(
             MISPLACED_VOLUME,
-            f"{origin.demand}. It is as new as the pod, which has never run",
+            f"{origin.demand}. The pod has never run, so the volume is probably empty",
             hint,
             settings=(Setting(object=NamedObject(kind="StorageClass", name=name), path="/volumeBindingMode"),),
+            commands=(kubectl_command("get", "storageclass", name, "-o", "yaml"),),
             reason=f"StorageClass {name} binds in Immediate mode, and has put its volume where the pod cannot run",
         )
         return

@@ -274,6 +274,6 @@ def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Fi
         yield OPERATOR_OWNED.finding(
             f"a change to the pods belongs in {titles_of(sorted(owners))}, or its operator would undo it",
             sorted(owners),
-            evidence=["If that resource is already corrected, delete the pending pods to have them recreated."],
+            evidence=["If you have already made the change there, delete the pending pods to have them recreated."],
             weight=Weight.NOTE,
         )

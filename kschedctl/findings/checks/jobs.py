@@ -31,7 +31,8 @@ JOB_FAILS = register(
     Weight.BLOCKER,
     "A Job would fail instead of replacing its evicted pods. Uncertain for the victims of a single pod.",
     "{} would fail",
-    "Wait until the Job has finished. New Jobs can ignore DisruptionTarget with a podFailurePolicy",
+    "Wait until the Job has finished. To let future Jobs survive a drain, give them a podFailurePolicy that "
+    "ignores DisruptionTarget",
     excuse=Excuse.SHARED,
 )
 

@@ -8,15 +8,16 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.causes.steps.kinds import FixKind, step_label
 from kschedctl.findings.checks.cuts import cut_findings
 from kschedctl.findings.finding import Excuse, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
-from kschedctl.findings.wording import listed, titles_of
+from kschedctl.findings.wording import kubectl_on, listed, titles_of
 from kschedctl.objects.node import Taint
 from kschedctl.objects.node_pools import is_in_cloud_pool
 from kschedctl.objects.phrases import as_sentence
+from kschedctl.objects.storage import StorageClass
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.stages import Stage
@@ -106,7 +107,17 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         label = step_label("passes", f"in all {total} runs")
         next_step = f"{repeats.fix[0].upper()}{repeats.fix[1:]} ({label})"
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
-    yield ORDER_DEPENDENT.finding(message, sorted(workloads), evidence=evidence, next_step=next_step)
+    is_about_classes = repeats.changes is None or FixKind.STORAGE_CLASS in repeats.changes.kinds
+    commands = _class_exports(open_classes, failure.result) if is_about_classes else []
+    yield ORDER_DEPENDENT.finding(
+        message, sorted(workloads), evidence=evidence, next_step=next_step, commands=commands
+    )
+
+
+def _class_exports(names: Sequence[str], result: SimulationResult | None) -> list[str]:
+    """Return the commands that print StorageClasses to base new ones on. A class may be only in the manifests."""
+    existing = [name for name in names if result and result.api_state.loaded.find(StorageClass, name)]
+    return [kubectl_on("get", WorkloadKey("StorageClass", "", name), "-o", "yaml") for name in existing]
 
 
 def _pods_with_several_claims(result: SimulationResult | None) -> Iterator[str]:

@@ -104,7 +104,9 @@ def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     if has_order and not can_repeat(session, session.scheduler.options, upgrade_simulation.spec):
         yield UPGRADE_ASSUMED.finding("pods move in several steps, and only one order of the nodes was simulated")
     else:
-        yield UPGRADE_ASSUMED.finding("upgraded nodes are assumed to start, within cloud quota", weight=Weight.NOTE)
+        yield UPGRADE_ASSUMED.finding(
+            "this assumes that the new nodes start and fit the cloud quota", weight=Weight.NOTE
+        )
     yield from waiting_replicas(upgrade_simulation.waited_for_node)
     for restriction in _upgrade_restrictions(upgrade_simulation):
         yield UPGRADE_RESTRICTED.finding(split_words(restriction), commands=["kubectl describe nodepools"])

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from kschedctl.findings.finding import Excuse, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import MovedPods, SettledCluster, SinglePod
@@ -21,6 +23,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.usage import WHOLE_POD, limit_of, pod_or_template, resources_by_container, sampled_pods
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:
@@ -91,7 +94,11 @@ def limits_of_changes(settled: SettledCluster) -> Iterator[Finding]:
     """Report the memory limits that manifests and changes set below what the running pods use."""
     result = settled.result
     if result.session.samples and (result.spec.manifests or result.spec.changes):
-        yield from _limit_findings(result.session, _new_pods(result))
+        for finding in _limit_findings(result.session, _new_pods(result)):
+            (workload,) = finding.objects
+            containers = (*template_path(workload.kind), "spec", "containers")
+            place = settled.release.locate_field(workload, containers) if settled.release else None
+            yield replace(finding, source_location=place)
 
 
 @runs_on(SinglePod)
@@ -168,14 +175,16 @@ def _exceeded_limits(
         if old_limit:
             old_text, _ = format_distinct_amounts(MEMORY, (old_limit, limit))
             change = f"The memory limit of {owner} falls from {old_text} to {limit_text}"
+            step = f"Keep the memory limit of {owner} at {old_text}"
         else:
             change = f"A memory limit of {limit_text} is added to {owner}"
+            step = f"Set the memory limit of {owner} well above {usage_text}"
         share = f"{len(above)} of {plural(len(pods), 'pod')}"
         uses = f"{share} use more, up to {usage_text}" if above[1:] else f"{share} uses {usage_text}"
         finding = LIMIT_BELOW_USAGE.finding(
             f"{workload.full_name} may be OOM-killed",
             [workload],
             evidence=[f"{change}, but {uses if pods[1:] else f'it uses {usage_text}'} ({sampled_at(time)})."],
-            next_step="" if old_limit else "Set a higher limit, unless the heap or cache shrinks with it",
+            next_step=f"{step}, unless its heap or cache shrinks with the limit",
         )
         yield usage - limit, finding

@@ -84,7 +84,7 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
         yield UNKNOWN_VERSION.finding(f"Kubernetes {scheduler_version.asked} is not supported", evidence=evidence)
     elif kubelet_version and not DEFAULT.matches_cluster_version(scheduler_version):
         yield VERSION_ASSUMED.finding(
-            f"the input has no version; assuming {kubelet_version}, that of the "
+            f"the input has no version; assuming {kubelet_version}, the version of the "
             "newest kubelet (see --kubernetes-version)",
             weight=Weight.NOTE,
         )

@@ -126,7 +126,7 @@ def _withheld(
     """Withhold a yes that strict mode does not accept."""
     headline, diagnostic = _unknown(subject, answer, doubts, notes)
     flags = allow_flags(doubt for doubt in doubts if not is_mistake(doubt))
-    result = f"{subject.result}." if subject.is_observed else f'Otherwise, the answer is "{subject.result}".'
+    result = f"{subject.result}." if subject.is_observed else f'Apart from that, the answer is "{subject.result}".'
     return headline, replace(
         diagnostic,
         warnings=[] if doubts[0].nothing_evaluated else [result],

@@ -22,7 +22,7 @@ _ASSUMPTIONS: Final = {
     FixKind.NODE_REPAIR: "the node recovers",
     FixKind.GATE: "the gate is removed",
     FixKind.DEVICE_PLUGIN: "a node has the hardware",
-    FixKind.NODE_AGENT: "its pods then set up the nodes",
+    FixKind.NODE_AGENT: "the DaemonSet's pods then provide what the nodes lack",
     FixKind.NEW_CLASS: "the new StorageClass can provision volumes",
     FixKind.NEW_NODE: "the pool creates such nodes",
     FixKind.POOL_LIMIT: "the new nodes launch",
@@ -99,9 +99,9 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
 
 def _assumptions(fix: FixReport) -> Iterator[str]:
     if assumptions := [assumption for kind, assumption in _ASSUMPTIONS.items() if kind in fix.kinds]:
-        yield f"The test assumes that {assumptions[0]}."
+        yield f"The simulation assumes that {assumptions[0]}."
     else:
-        yield "The test assumes that the new pods start."
+        yield "The simulation assumes that the new pods start."
 
 
 def _assumes_repair(fix: FixReport) -> bool:

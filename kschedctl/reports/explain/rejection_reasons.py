@@ -20,6 +20,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_r
 from kschedctl.whatif.own_nodes import marks_foreign_node, marks_out_of_service
 
 _MAX_FOUND: Final = 4
+_MAX_DOMAINS: Final = 3
 
 
 class _ReasonAccumulator(Struct):
@@ -101,11 +102,23 @@ def _comparison(details: Sequence[FailureDetail], node_count: int) -> str:
     pods = {f"{detail.cause.namespace}/{detail.cause.name}" for detail in details if detail.cause.kind == "Pod"}
     if pods and first.cause.code != CauseCode.DEVICES:  # The text for devices names their holders, and says more.
         return f"{short_text(subject, first.cause)}: {format_names(sorted(pods, key=natural_key))}"
+    if first.cause.code in (CauseCode.SPREAD_SKEW, CauseCode.SPREAD_MIN_DOMAINS) and first.found:
+        return f"{subject}. Matching pods: {_pods_per_domain(details)}"
     if found := {phrase for detail in details for phrase in detail.found}:
         phrases = sorted(found, key=natural_key)
         rest = f"; and {len(phrases) - _MAX_FOUND:,} more" if phrases[_MAX_FOUND:] else ""
         return f"{subject}: found {'; '.join(phrases[:_MAX_FOUND])}{rest}"
     return _reason_text(subject, details, node_count)
+
+
+def _pods_per_domain(details: Sequence[FailureDetail]) -> str:
+    """Contrast the domains of some nodes with the emptiest, as in `1 in a, 3 in b, but 0 in c`.
+
+    The last phrase of each detail is about the node's own domain. An earlier one is about the emptiest.
+    """
+    own = sorted({phrase for detail in details for phrase in detail.found[-1:]}, key=natural_key)
+    emptiest = [f"but {phrase}" for phrase in details[0].found[:-1]]
+    return ", ".join([format_names(own, _MAX_DOMAINS), *emptiest])
 
 
 def excludes_node(detail: FailureDetail) -> bool:

@@ -102,6 +102,8 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
         for plugin, score in scores.items()
     ]
     scored_pod = "a new pod" if _is_additional_pod(report) else "the pod"
+    weight = next((score.weight for score in scores.values() if score.weight != 1), None)
+    weight_legend = f" (x{weight} means weight {weight})" if weight else ""
 
     is_stopped_earlier = any(entry.stage in ("apply", "create", "hold") for entry in report.blocked_workloads)
     marked_node = "the node that it would get if it reached the scheduler" if is_stopped_earlier else "the chosen node"
@@ -115,5 +117,5 @@ def scores_table(report: Explanation, registry: Registry) -> Table:
         LazyRows(nodes_by_score, score_row),
         row_noun="node",
         limits=_SCORE_ROW_LIMITS,
-        notes=[f"Scores for {scored_pod} by plugin (xN is its weight). * marks {marked_node}."],
+        notes=[f"Plugin scores for {scored_pod}{weight_legend}. * marks {marked_node}."],
     )

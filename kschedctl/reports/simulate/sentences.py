@@ -160,11 +160,11 @@ def background_notes(report: Simulation) -> list[tuple[str, str]]:
 
 
 def _rollout_text(rollout: Rollout) -> str:
-    old_pods_clause = f", {rollout.old} old" if rollout.old else ""
+    old_pods_clause = f" and {plural(rollout.old, 'old pod')}" if rollout.old else ""
     kept_clause = f" ({rollout.kept})" if rollout.kept else ""
     return (
-        f"{WorkloadKey.parse(rollout.workload).full_name} completes in {plural(rollout.steps, 'step')}: "
-        f"{rollout.updated} updated{old_pods_clause}{kept_clause}"
+        f"{WorkloadKey.parse(rollout.workload).full_name} completes in {plural(rollout.steps, 'step')}, "
+        f"with {plural(rollout.updated, 'updated pod')}{old_pods_clause}{kept_clause}"
     )
 
 

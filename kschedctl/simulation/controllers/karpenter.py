@@ -172,7 +172,7 @@ class _KarpenterPass:
             self._scale_up.nodes.append(replace(new_node, pods=self._pending_keys(existing_host.pods)))
             self._scale_up.notes.append(f"NodeClaim {state_node.name} is already launching")
         elif state_node.is_initialized:
-            message = f"expects the pod to fit on node {state_node.name}, but kube-scheduler rejects it there"
+            message = f"it expects the pod to fit on node {state_node.name}, but kube-scheduler rejects it there"
             self._record_no_scale_up(existing_host.pods, _no_node_reason(NoScaleUpCode.INCOMPATIBLE, message))
         else:
             self._record_no_scale_up(

@@ -244,7 +244,7 @@ def _recorded_reason(
     launch = recorded_launch(api_state, autoscaler, pod.pod)
     # Cluster Autoscaler learns from a group's real node, and may turn to another group. Karpenter repeats its choice.
     if launch and (autoscaler is AutoscalerName.KARPENTER or pool in (None, launch.pool)):
-        message = f"its new node {launch.node.name} did not help"
+        message = f"it has already added {launch.node.name} for this pod"
         return NoScaleUpReason(autoscaler, launch.pool, code, message, unusable_node=launch.node)
     if pool is not None and (text := recorded_refusal(api_state, autoscaler, pod.pod, pool)):
         if instance_type_refusal(text, pool) is EXCEEDS_LIMITS:

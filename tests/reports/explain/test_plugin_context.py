@@ -71,7 +71,7 @@ def test_brief_formats_name_the_domain_that_blocks_the_pod(form: Format) -> None
     text = " ".join(render(explained("spread-policies", "ignore"), form).split())
 
     assert "needs the next pod in zone c, where taint dedicated keeps it out" in text
-    assert "0 matching pods" in text
+    assert "but 0 in c" in text
 
 
 @pytest.mark.parametrize(("cell", "text"), [(True, "yes"), (False, "no"), (None, ""), (3, "3"), (1.5, "1.5")])

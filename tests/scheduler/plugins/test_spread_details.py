@@ -55,9 +55,9 @@ def test_detail_shows_domain_count_minimum_and_resulting_skew() -> None:
 def test_nodes_rejected_for_the_same_cause_share_a_summary() -> None:
     decision = decision_for(constraint())
 
-    subjects = {d.subject for row in range(6) for d in decision.row_details(row) if ZONE in d.subject}
+    subjects = {d.subject for row in range(6) for d in decision.row_details(row) if d.cause.key == ZONE}
     assert subjects == {
-        f"Topology spread over {ZONE} exceeds maxSkew 1",
+        "Topology spread by zone would exceed maxSkew 1",
         f"Missing node label {ZONE}, required by topology spread",
     }
 

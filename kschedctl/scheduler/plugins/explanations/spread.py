@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from kschedctl.objects.phrases import format_names, join_with_remainder, plural
+from kschedctl.objects.well_known import DOMAIN_NOUNS, HOSTNAME
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -61,17 +62,31 @@ def _skew_detail(hard_counts: HardConstraintCounts, domain_code: int, matching_p
     domain = domain_name(constraint.column.values[domain_code])
     domain_text = f"{domain} has {plural(matching_pod_count, 'pod')} matching {selector_text(constraint.selector)}"
     skew_phrase = "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
-    subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
+    breach = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
     emptiest = _emptiest_domains(hard_counts, min_count)
-    text = f"{subject}: {domain_text}, compared with {min_count} in {emptiest}, {skew_phrase} {skew}"
+    text = f"{breach}: {domain_text}, compared with {min_count} in {emptiest}, {skew_phrase} {skew}"
     code = CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard_counts) else CauseCode.SPREAD_SKEW
-    found: tuple[str, ...] = (f"{matching_pod_count} in {domain}",)
-    if (shortfall := _min_domains_shortfall(hard_counts)) is not None:
-        limit = plural(constraint.max_skew, "pod")
-        subject = f"Topology spread over {constraint.topology_key} allows {limit} per domain, because {shortfall}"
-    else:
-        found = (f"{plural(min_count, 'matching pod')} in {emptiest}", *found)
-    return Detail(PLUGIN_NAME, REASON_SKEW, subject, text, cause=Cause(code, constraint.topology_key), found=found)
+    preposition = "on" if constraint.topology_key == HOSTNAME else "in"
+    found: tuple[str, ...] = (f"{matching_pod_count} {preposition} {domain}",)
+    if _min_domains_shortfall(hard_counts) is None:
+        is_shared = np.count_nonzero(hard_counts.eligible_domains & (hard_counts.counts == min_count)) > 1
+        found = (f"{min_count} {preposition} {'each of ' if is_shared else ''}{emptiest}", *found)
+    cause = Cause(code, constraint.topology_key)
+    return Detail(PLUGIN_NAME, REASON_SKEW, _violated_rule(hard_counts), text, cause=cause, found=found)
+
+
+def _violated_rule(hard_counts: HardConstraintCounts) -> str:
+    """Word what all nodes that a constraint rejects have in common."""
+    constraint = hard_counts.constraint
+    key = constraint.topology_key
+    if _min_domains_shortfall(hard_counts) is None:
+        verb = "would exceed" if hard_counts.self_match else "already exceeds"
+        return f"Topology spread by {DOMAIN_NOUNS.get(key, key)} {verb} maxSkew {constraint.max_skew}"
+    noun = DOMAIN_NOUNS.get(key, f"{key} value")
+    return (
+        f"With fewer than {plural(max(constraint.min_domains, 1), noun)} (minDomains), "
+        f"topology spread allows only {plural(constraint.max_skew, 'pod')} per {noun}"
+    )
 
 
 def _is_blocked_by_min_domains(hard_counts: HardConstraintCounts) -> bool:

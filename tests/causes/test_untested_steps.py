@@ -1,0 +1,81 @@
+"""Advice in words names the object, the value and a command or a line, but only those that the input supports."""
+
+import pytest
+
+from tests.support import cluster_autoscaler as ca
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support import usage as u
+from tests.support.cases import Case, labeled
+from tests.support.running_workloads import on_nodes, owned
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+NAMES = ("a1", "b1")
+NODES = [m.node(name, zone=name[0]) for name in NAMES]
+
+
+def cause_of(command, cluster):
+    return Case(command, cluster).report()["blocked"][0]["cause"]
+
+
+def finding_of(code, command, cluster, release):
+    return next(entry for entry in Case(command, cluster, release).report()["findings"] if entry["code"] == code)
+
+
+@pytest.mark.parametrize(
+    ("rule", "does_replica_help"),
+    [({"minAvailable": 1}, True), ({"minAvailable": "100%"}, False), ({"maxUnavailable": 0}, False)],
+)
+def test_owner_of_a_pdb_gets_a_replica_only_if_that_can_allow_an_eviction(rule, does_replica_help):
+    pdb = owned(m.pdb("web", **rule), m.manifest("example.com/v1", "Store", "ledger", m.NAMESPACE))
+
+    cause = cause_of("drain a1", [*NODES, *on_nodes(m.deployment("web", 1, m.pod_spec(100)), "a1"), pdb])
+
+    assert ("Add a replica" in cause["nextStep"]) is does_replica_help
+    assert cause["commands"] == ["kubectl edit store.example.com ledger -n shop"]
+
+
+def test_pods_that_run_once_are_named_in_the_wait_for_them():
+    pod = labeled(s.pod("suite", on="a1", spec=m.pod_spec(100, restartPolicy="Never")), {"app": "suite"})
+
+    cause = cause_of("drain a1 --force", [*NODES, pod, m.pdb("suite", minAvailable=5)])
+
+    assert "suite" in cause["nextStep"]
+    assert cause["commands"] == ["kubectl get pod suite -n shop"]
+
+
+@pytest.mark.parametrize(("selector", "tag"), [({"team": "ci"}, "label/team=ci"), ({m.ZONE: "z"}, "")])
+def test_empty_group_is_asked_to_declare_only_labels_that_need_a_tag(selector, tag):
+    pod = s.pod("waiting", on="", age=30, spec=m.pod_spec(100, nodeSelector=selector))
+    refusal = s.event(pod, "NotTriggerScaleUp", "1 node(s) didn't match", 1, "cluster-autoscaler", "Normal")
+
+    step = cause_of("explain", [s.node("a1"), pod, refusal, ca.status(ca.group("runners", 0))])["nextStep"]
+
+    assert "runners" in step
+    assert (f"node-template/{tag}" in step) is bool(tag)
+
+
+@pytest.mark.parametrize(("old_limit", "value"), [(1024, "1Gi"), (None, "700Mi")])
+def test_limit_below_usage_has_a_value_and_a_line(old_limit, value):
+    running = u.app("api", ["a1"], u.container(memory=64, limit=old_limit))
+    cluster = [u.node("a1"), *u.using(running, main=(10, 700))]
+    release = [u.deployment("api", 1, u.container(memory=64, limit=512))]
+
+    finding = finding_of("limit-below-usage", "simulate", cluster, release)
+
+    assert value in finding["nextStep"]
+    assert finding["source"]["file"]
+
+
+@pytest.mark.parametrize("is_in_cluster", [True, False])
+def test_immediate_class_is_exported_only_if_the_cluster_has_it(is_in_cluster):
+    classes = [m.storage_class() | {"volumeBindingMode": "Immediate"}]
+    database = m.stateful_set("db", 1, m.pod_spec(100, nodeSelector={m.ZONE: "a"}), zonal=True)
+    driver = {"name": m.CSI_DRIVER, "nodeID": "id", "topologyKeys": [m.ZONE]}
+    nodes = [*NODES, *(m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]}) for name in NAMES)]
+    cluster, release = ([*nodes, *classes], [database]) if is_in_cluster else (nodes, [*classes, database])
+
+    finding = finding_of("order-dependent", "simulate", cluster, release)
+
+    assert finding["commands"] == ["kubectl get storageclass zonal -o yaml"] * is_in_cluster
