@@ -35,10 +35,12 @@ if TYPE_CHECKING:
     from kschedctl.operations.shared.since.search import SinceResult
 
 
-def diagnose(baseline: Baseline, evaluation: Evaluation, resizable: Scenario | None = None) -> ScenarioDiagnosis:
+def diagnose(
+    scenario: Scenario, baseline: Baseline, evaluation: Evaluation, *, may_resize: bool = False
+) -> ScenarioDiagnosis:
     """Find the blocked workloads, the earlier change that blocked them, and the fixes.
 
-    If the scenario is given as `resizable`, a smaller release is among those.
+    With `may_resize`, a smaller release is among those.
     """
     from kschedctl.operations.gate.blocked import blocked_in_scenario  # only a failure needs it
 
@@ -60,22 +62,19 @@ def diagnose(baseline: Baseline, evaluation: Evaluation, resizable: Scenario | N
         from kschedctl.operations.gate.failed_trials import FailedLosses
         from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice
 
-        blockers = summary.blockers
         before = evaluation.comparison.impact.before.spec if evaluation.comparison and baseline.judges_change else None
         losses = FailedLosses(baseline.inputs(baseline.release), baseline.expectations, before)
         with fix_errors():
             losses.learn(evaluation.outcomes, evaluation.run.result)
-            advice = scenario_advice(
-                baseline, evaluation.run.result, evaluation.outcomes, blockers, verdict.excused_caveats, losses
-            )
+            advice = scenario_advice(scenario, baseline, evaluation, losses)
             simulation = advice.with_workload_fixes(simulation, evaluation.run.scale_up)  # may add to `advice.fixes`
             fixes = (
                 list(map(with_preemption_note, advice.fixes)) if baseline.expectations.no_preemption else advice.fixes
             )
             blocked = [without_failed_advice(entry, advice) for entry in blocked]
-        if resizable and _asks_for_too_much(evaluation):
+        if may_resize and _asks_for_too_much(evaluation):
             with fix_errors():
-                fixes = _with_largest_size(fixes, blocked, resizable, baseline, evaluation, losses)
+                fixes = _with_largest_size(fixes, blocked, scenario, baseline, evaluation, losses)
     return ScenarioDiagnosis(simulation, blocked, fixes, _passes_with_autoscaling(cluster, baseline, evaluation))
 
 
@@ -98,6 +97,7 @@ def _with_largest_size(
     """Add a smaller release that passes, unless the first fix already corrects a field to a better value."""
     from kschedctl.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
     from kschedctl.operations.gate.largest_size import SizeTests, largest_size_fixes
+    from kschedctl.operations.shared.fixes.labels import outcome_of_fix
     from kschedctl.operations.shared.fixes.questions import definitions_of
 
     first_steps = (fix.steps[0] for fix in fixes[:1] if fix.is_complete)
@@ -131,10 +131,8 @@ def _with_largest_size(
         after = evaluate(scenario, trial, Revisions(trial.release), ())
         losses.learn(after.outcomes, after.run.result)
         losses.learn_doubts(after.outcomes)
-        verdict = after.verdict
-        doubts = {caveat.code for caveat in verdict.simulation.cluster.caveats if caveat.is_open}
-        is_certain = doubts.isdisjoint(("order-dependent", "base-outdated", "larger-replacements"))
-        return FixOutcome() if verdict.passed and is_certain else NO_BETTER
+        outcome = outcome_of_fix(after.caveats, evaluation.caveats)
+        return outcome if after.verdict.passed and not (outcome.doubt or outcome.depends_on_order) else NO_BETTER
 
     keys = [key_of_named(entry.workload) for entry in blocked]
     definitions = definitions_of(cluster, baseline.release)

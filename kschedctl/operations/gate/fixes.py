@@ -13,7 +13,8 @@ from kschedctl.causes.steps.fix_keys import joined_fixes, with_advice_fixes
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults
-from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials, doubt_under_way
+from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
+from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer
@@ -33,7 +34,7 @@ def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequenc
     fixes = [fix for run in runs for fix in run.fixes]
     if fixes and runs[1:]:
         observer.progress("Verifying the fix with all scenarios", 0, None)
-        fixes = _for_all_scenarios(fixes, reruns)
+        fixes = _for_all_scenarios(fixes, runs, reruns)
         if sum(not run.report.passed for run in runs) > 1:  # A fix for one of them was not tried in the others.
             fixes = [limited_by(fix, STILL_FAILS) if fix.scenario else fix for fix in fixes]
     return report_of_runs(report.scheduler, runs, fixes)
@@ -88,7 +89,7 @@ def _revised(run: ScenarioRun, results: AdviceResults) -> ScenarioRun:
     return replace(run, report=report, blocked=results.revised_entries(run.blocked))
 
 
-def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fix]:
+def _for_all_scenarios(fixes: Sequence[Fix], runs: Sequence[ScenarioRun], reruns: Sequence[Rerun]) -> list[Fix]:
     """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
     firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
     is_promising = all(fix.is_complete for fix in firsts)
@@ -96,12 +97,13 @@ def _for_all_scenarios(fixes: Sequence[Fix], reruns: Sequence[Rerun]) -> list[Fi
     def ask(changes: Sequence[Change]) -> FixOutcome:
         if not is_promising:
             return STILL_FAILS
-        doubt = ""
-        for rerun in reruns:
+        outcomes = []
+        for run, rerun in zip(runs, reruns, strict=True):
             if not (report := rerun(changes).report).passed:
                 return STILL_FAILS
-            doubt = doubt or doubt_under_way(report.caveats)
-        return FixOutcome(doubt=doubt)
+            outcomes.append(outcome_of_fix(report.caveats, run.report.caveats))
+        doubt = next((outcome.doubt for outcome in outcomes if outcome.doubt), "")
+        return FixOutcome(depends_on_order=any(outcome.depends_on_order for outcome in outcomes), doubt=doubt)
 
     best = fix_for_all_parts(firsts, ask)
     return joined_fixes([best], fixes) if best else list(fixes)

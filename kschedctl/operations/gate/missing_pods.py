@@ -17,6 +17,9 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.operations.gate.standing import standing_of
+from kschedctl.operations.shared.alternatives import Alternative
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.operations.simulate.api import simulate_without_report
 from kschedctl.reports.model import Caveat
 from kschedctl.simulation.handwritten import missing_pod_counts
@@ -31,7 +34,7 @@ def with_harmless_gaps_as_notes(baseline: Baseline, caveats: Sequence[Caveat]) -
     codes = {finding.check.id for finding in workloads_without_pods(cluster.input)}
     doubts = [caveat for caveat in caveats if caveat.code in codes and caveat.is_open]
     is_touched = not baseline.changed_keys.isdisjoint(cluster.omissions.incomplete_workloads)
-    if not doubts or is_touched or not _passes_with_stand_ins(baseline):
+    if not doubts or is_touched or Alternative.MISSING_PODS.problem(Standing(), _with_stand_ins(baseline)):
         return list(caveats)
     return [_as_note(caveat) if caveat in doubts else caveat for caveat in caveats]
 
@@ -40,13 +43,13 @@ def _as_note(caveat: Caveat) -> Caveat:
     return replace(caveat, weight="note", may_change_answer=False, next_step="")
 
 
-def _passes_with_stand_ins(baseline: Baseline) -> bool:
+def _with_stand_ins(baseline: Baseline) -> Standing:
     cluster = baseline.cluster
     with_pending = cluster.with_objects([*cluster.objects, *_stand_ins(cluster)])
     settled = simulate_without_report(with_pending, replace(baseline.question, pruned=(), changes=()), ManifestSet())
     trial = replace(baseline, cluster=cluster.with_objects(settled.simulator.objects()))
     outcomes, _ = trial.check(simulate_without_report(trial.cluster, trial.question, trial.release))
-    return all(outcome.passed for outcome in outcomes)
+    return standing_of(outcomes)
 
 
 def _stand_ins(cluster: Cluster) -> Iterator[Pod]:

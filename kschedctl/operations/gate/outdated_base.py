@@ -14,6 +14,8 @@ from kschedctl.findings.wording import agreeing, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.operations.shared.alternatives import Alternative
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.base_revision import without_workloads
 from kschedctl.whatif.live_values import deleted_classes, find_drift, with_objects_of
@@ -22,11 +24,11 @@ from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_k
 
 
 def outdated_base_findings(
-    baseline: Baseline, problem_of: Callable[[Baseline], str], impact: Impact | None = None
+    baseline: Baseline, expected: Standing, ask: Callable[[Baseline], Standing], impact: Impact | None = None
 ) -> Iterator[Finding]:
-    """Report the objects whose live values stop a change. `problem_of` says why a baseline gives no yes, if so.
+    """Report the objects whose live values stop a change. `ask` answers for other revisions.
 
-    `impact` has the simulations of the revisions as they are written.
+    `expected` and `impact` are the answer and the simulations for the revisions as they are written.
     """
     base = baseline.base
     if base is None:
@@ -41,9 +43,10 @@ def outdated_base_findings(
         release = without_workloads(with_objects_of(baseline.release, [each.release for each in own]), omitted)
         merged_base = without_workloads(with_objects_of(base, [each.base for each in own]), omitted)
         try:
-            return problem_of(replace(baseline, release=release, base=merged_base, observer=SILENT))
+            other = ask(replace(baseline, release=release, base=merged_base, observer=SILENT))
         except KschedError as error:
-            return f"there is no answer: {error.message}"
+            other = Standing.of_error(error)
+        return Alternative.LIVE_VALUES.problem(expected, other)
 
     keys = sorted({*drifts, *baseline.outdated_resources, *deleted_classes(base, baseline.release, store)})
     if not keys or not (problem := problem_with(keys)):

@@ -12,9 +12,10 @@ from kschedctl.advice.trials import without_preemption
 from kschedctl.causes.base import named
 from kschedctl.findings.checks.replacements import replacement_findings
 from kschedctl.operations.gate.baseline import Baseline
+from kschedctl.operations.gate.evaluation import CheckedRelease, Evaluation, caveats_of_trial
 from kschedctl.operations.gate.failed_trials import MAX_TRIALS, FailedLosses, disruption_simulations
-from kschedctl.operations.gate.next_size import next_size_findings
 from kschedctl.operations.gate.scenario_orders import without_trials
+from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.model import Blocked, Caveat
@@ -24,6 +25,7 @@ from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
+from kschedctl.whatif.scenarios.scenario import Scenario
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.stalled_rollouts import simulate_and_resume
@@ -31,18 +33,12 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
-def scenario_advice(
-    baseline: Baseline,
-    first: SimulationResult,
-    outcomes: Sequence[ExpectationResult],
-    blockers: Sequence[Caveat],
-    excused: Sequence[Caveat],
-    losses: FailedLosses,
-) -> Advice:
-    """Search for what makes every expectation hold, without a blocker other than those that are `excused`.
-
-    `first`, `outcomes` and `blockers` are the scenario's results. `losses` learns from the trials too.
-    """
+def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluation, losses: FailedLosses) -> Advice:
+    """Search for what makes every expectation hold, without a blocker that counts. `losses` learns from the trials."""
+    first = evaluation.run.result
+    outcomes = evaluation.outcomes
+    blockers = evaluation.verdict.blockers
+    excused = evaluation.verdict.excused_caveats
     cluster = baseline.cluster
     expectations = baseline.expectations
     main = Question(simulate_and_resume)
@@ -87,8 +83,10 @@ def scenario_advice(
         )
         if result is not first and baseline.judges_change:
             # Comparing the losses takes many runs, so it waits until all else passes.
-            results, comparison = replace(changed, expectations=without_trials(expectations)).check(result)
-            if expectations != without_trials(expectations) and all(outcome.passed for outcome in results):
+            has_trials = expectations != without_trials(expectations)
+            brief = replace(changed, expectations=without_trials(expectations)) if has_trials else changed
+            results, comparison = brief.check(result)
+            if has_trials and all(outcome.passed for outcome in results):
                 results, comparison = changed.check(result)
         elif result is not first:  # nothing is excused, so the first failures are enough
             inputs = changed.inputs(trial.release)
@@ -112,11 +110,11 @@ def scenario_advice(
         if result is first:
             return failures_of_checks(blockers, result)
         caveats = (caveat for caveat in caveats_of(result, trial.release) if caveat.code not in known)
-        has_race = any(not doubt.is_shared for outcome in results for doubt in outcome.loss_doubts)
-        later = next_size_findings(changed, result, results, comparison)
-        doubt = next((each.message for each in later if caveat_of(each, cluster.allowed_caveats).is_open), "")
         outcome = failures_of_checks(caveats, result, is_blocked=stays_blocked)
-        return replace(outcome, depends_on_order=has_race, doubt=doubt)
+        if not outcome.passes:
+            return outcome
+        after = caveats_of_trial(scenario, CheckedRelease(changed, result, results, comparison))
+        return outcome_of_fix(after, evaluation.caveats)
 
     trial_kinds = (
         expectations.survives_nodes,

@@ -10,10 +10,11 @@ from msgspec.structs import replace
 from kschedctl.errors import KschedError
 from kschedctl.findings.checks.next_size import larger_replacements
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.shared.at_rest import Standing
+from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.early_verdict import only_no
 from kschedctl.operations.shared.futures import at_rest_with_finding
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.next_size import Growth, waiting_growth
 from kschedctl.whatif.simulate import applicable_changes, start_simulator
@@ -31,18 +32,16 @@ def minding_next_size(ask: Ask[R], outcome_of: Callable[[R], Standing]) -> Ask[R
             return ask(prepared, observer)
         report = ask(prepared, only_no(observer))
         outcome = outcome_of(report)
-        if outcome.fails:
+        if not Alternative.NEXT_SIZE.may_change(outcome):
             return report
         later = prepared.for_trial_of(())
         later = replace(later, options=replace(later.options, replaces_growing_pods=True))
         try:
             later_outcome = outcome_of(ask(later, SILENT))
         except KschedError as error:
-            problem = f"there is no answer: {error.message}"
-        else:
-            if not (later_outcome.fails or later_outcome.cost > outcome.cost):
-                return report
-            problem = "this plan lacks nodes" if later_outcome.cost > outcome.cost else later_outcome.problem
+            later_outcome = Standing.of_error(error)
+        if not (problem := Alternative.NEXT_SIZE.problem(outcome, later_outcome)):
+            return report
         doubt = larger_replacements(growth, problem, prepared.release)
         return ask(replace(prepared, cluster=at_rest_with_finding(prepared.cluster, doubt)), observer)
 

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import fix_errors
 from kschedctl.errors import KschedError
-from kschedctl.findings.finding import Finding
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.shared.at_rest import Standing, answer_at_rest, pruned_objects, with_doubts_about_fixes
+from kschedctl.operations.shared.at_rest import answer_at_rest, pruned_objects, with_doubts_about_fixes
 from kschedctl.operations.shared.early_verdict import VerdictFilter
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.whatif.changes.changes import Change
 
@@ -52,25 +52,16 @@ def answer_as_applied(
         except KschedError as error:
             return Standing.of_error(error)
 
-    def doubt_about(expected: Standing, others: Sequence[OtherApply]) -> Finding | None:
-        def problem_with(request: PreparedSimulation) -> str:
-            other = standing_of(request)
-            if expected.fails:
-                return "" if other.fails else expected.problem
-            return other.problem_beyond(expected) if other.is_worse_than(expected) else ""
-
-        return doubt_about_apply(others, problem_with, fails=expected.fails)
-
     def try_fix(changes: Sequence[Change]) -> StateTrial[R]:
         request = prepared.for_trial_of(changes)
         expected = standing_of(request)
-        doubt = None if expected.fails else doubt_about(expected, _alternatives_to(request))
+        doubt = None if expected.fails else doubt_about_apply(_alternatives_to(request), expected, standing_of)
         is_open = doubt is not None and caveat_of(doubt, prepared.cluster.allowed_caveats).is_open
         return StateTrial(lambda: expected.severity, doubt.message if doubt and is_open else "")
 
     report = answer(prepared, VerdictFilter(observer))
     observer.progress("Checking whether the kind of apply decides the answer", 0, None)
-    if doubt := doubt_about(outcome_of(report), alternatives):
+    if doubt := doubt_about_apply(alternatives, outcome_of(report), standing_of):
         cluster = prepared.cluster
         cluster = replace(cluster, change_caveats=(*cluster.change_caveats, caveat_of(doubt, cluster.allowed_caveats)))
         report = answer(replace(prepared, cluster=cluster), VerdictFilter(observer))

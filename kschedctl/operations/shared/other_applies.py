@@ -1,10 +1,7 @@
 """Ask a question again if the input does not show all that the deploy tool does. Another answer is a doubt.
 
-| Alternative | Applies to | May turn |
-|---|---|---|
-| Helm resets a live field that it is expected to keep, or the reverse | Every command | A yes or a no |
-| A manifest with the live object's uid is applied, and not edited | `gate` | A yes or a no |
-| An object that only the base revision has stays | `gate` | A yes |
+Helm may reset a live field that it is expected to keep, or the reverse. In a gate, a manifest with the live object's
+uid may be applied and not edited, and an object that only the base revision has may stay.
 """
 
 from __future__ import annotations
@@ -21,7 +18,9 @@ from kschedctl.findings.checks.merges import doubt_about_merges, doubt_about_pru
 from kschedctl.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.products.appliers import KUBECTL, PRUNING_MARKS
 from kschedctl.whatif.changes.merges import with_other_outcomes
 from kschedctl.workloads import WorkloadKey
@@ -38,13 +37,13 @@ class OtherApply(NamedTuple):
         keys: The objects.
         request_with: Returns the request in which that happens to some of them.
         doubt: Returns the finding, given the objects that decide, what goes wrong, and whether the answer is no.
-        may_soften_no: Whether it is likely enough to make a no uncertain.
+        alternative: What another answer may do.
     """
 
     keys: list[WorkloadKey]
     request_with: Callable[[Sequence[WorkloadKey]], PreparedSimulation]
     doubt: Callable[[Sequence[WorkloadKey], str, bool], Finding]
-    may_soften_no: bool
+    alternative: Alternative
 
 
 def other_applies(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> list[OtherApply]:
@@ -58,17 +57,19 @@ def other_applies(prepared: PreparedSimulation, pruned: Sequence[TopLevel]) -> l
         return doubt_about_merges(release, keys, problem, fails=fails)
 
     edited = [key for key, edit in release.edits.items() if edit.merged is not edit.written]
-    alternatives = [
-        OtherApply(list(_doubtful_keys(prepared)), with_other_merges, merge_doubt, may_soften_no=True),
-        OtherApply(edited if release.is_for_deployment else [], with_other_merges, merge_doubt, may_soften_no=True),
+    others = [
+        OtherApply(list(_doubtful_keys(prepared)), with_other_merges, merge_doubt, Alternative.OTHER_MERGE),
+        OtherApply(
+            edited if release.is_for_deployment else [], with_other_merges, merge_doubt, Alternative.OTHER_MERGE
+        ),
         OtherApply(
             _never_pruned(prepared, pruned),
             partial(_without_pruning, prepared, pruned),
             lambda keys, problem, _: doubt_about_pruning(keys, problem),
-            may_soften_no=False,
+            Alternative.NO_PRUNING,
         ),
     ]
-    return [alternative for alternative in alternatives if alternative.keys]
+    return [other for other in others if other.keys]
 
 
 def _doubtful_keys(prepared: PreparedSimulation) -> Iterator[WorkloadKey]:
@@ -110,24 +111,21 @@ def _without_pruning(
 
 
 def doubt_about_apply(
-    alternatives: Sequence[OtherApply], problem_with: Callable[[PreparedSimulation], str], *, fails: bool
+    others: Sequence[OtherApply], expected: Standing, ask: Callable[[PreparedSimulation], Standing]
 ) -> Finding | None:
-    """Return the doubt about the first alternative that changes the expected answer, which `fails` or not.
-
-    If a request has another answer, `problem_with` says what goes wrong in the worse of the two.
-    """
-    candidates = (alternative for alternative in alternatives if alternative.may_soften_no or not fails)
-    return next(filter(None, (_doubt_about(each, problem_with, fails) for each in candidates)), None)
+    """Return the doubt about the first other apply that changes the `expected` answer."""
+    candidates = (other for other in others if other.alternative.may_change(expected))
+    return next(filter(None, (_doubt_about(other, expected, ask) for other in candidates)), None)
 
 
 def _doubt_about(
-    alternative: OtherApply, problem_with: Callable[[PreparedSimulation], str], fails: bool
+    other: OtherApply, expected: Standing, ask: Callable[[PreparedSimulation], Standing]
 ) -> Finding | None:
     @cache
     def problem_of(*keys: WorkloadKey) -> str:
-        return problem_with(alternative.request_with(keys))
+        return other.alternative.problem(expected, ask(other.request_with(keys)))
 
-    if not problem_of(*alternative.keys):
+    if not problem_of(*other.keys):
         return None
-    deciding = smallest_set(alternative.keys, lambda keys: bool(problem_of(*keys)))
-    return alternative.doubt(deciding, problem_of(*deciding), fails)
+    deciding = smallest_set(other.keys, lambda keys: bool(problem_of(*keys)))
+    return other.doubt(deciding, problem_of(*deciding), expected.fails)

@@ -23,14 +23,16 @@ from kschedctl.observer import SILENT
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.scenario_orders import repeat_scenario
 from kschedctl.operations.shared.as_applied import answer_as_applied
-from kschedctl.operations.shared.at_rest import Standing, running_plan
+from kschedctl.operations.shared.at_rest import running_plan
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.operations.simulate.api import (
     SimulationQuestion,
     scheduling_options,
     simulate_without_report,
     simulation_spec,
 )
+from kschedctl.reports.model import failure
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.reports.sweep.model import SweepTrial
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -115,8 +117,8 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
 
 
 def _outcome_of(result: SweepTrial) -> Standing:
-    outcome = Standing.of(result.caveats, fails=not result.passed)
-    return outcome._replace(problem=result.findings[0]) if result.findings else outcome
+    failures = [] if result.passed else [failure("scenario-failed", text) for text in result.findings]
+    return Standing.of([*failures, *result.caveats], fails=not result.passed)
 
 
 def error_result(axis_labels: Sequence[str], error: KschedError) -> SweepTrial:

@@ -33,7 +33,7 @@ class Fork(Struct, frozen=True):
     next_step: str = ""
     commands: Sequence[str] = ()
 
-    def finding(self, problem: str, *, is_expected_worse: bool) -> Finding:
+    def finding(self, problem: str, is_expected_worse: bool) -> Finding:
         """Return the doubt, given what goes wrong in the worse variant."""
         return self.check.finding(
             f"if {self.expected if is_expected_worse else self.other}, {problem}",

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import reduce
+from functools import partial, reduce
 from typing import BinaryIO
 
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.finding import Finding
 from kschedctl.gitops.charts.client import ChartClient, HelmError
 from kschedctl.gitops.charts.options import HelmOptions
 from kschedctl.gitops.charts.secrecy import ValueMask
@@ -22,12 +21,10 @@ from kschedctl.operations.gate.charts.offline import OfflinePlanner
 from kschedctl.operations.gate.charts.plan import ChartPlan, Variant
 from kschedctl.operations.gate.charts.target import ChartTarget
 from kschedctl.operations.gate.charts.traces import rendered_objects
-from kschedctl.operations.gate.scenario import ScenarioRun
-from kschedctl.operations.shared.at_rest import Standing
+from kschedctl.operations.gate.scenario import OtherHistory, ScenarioRun
+from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.early_verdict import VerdictFilter
 from kschedctl.operations.simulate.api import SimulationQuestion
-from kschedctl.reports.gate.build import scenario_error_result
-from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.sources.charts import HelmAction, add_values_hint, is_chart
 from kschedctl.sources.content import RenderedManifests
 from kschedctl.whatif.scenarios.scenario import Scenario
@@ -108,7 +105,7 @@ class ChartRunner:
         ask: Ask,
         changes: Sequence[ValueChange] = (),
     ) -> ScenarioRun:
-        """Run a scenario in every way in which Helm may apply its chart.
+        """Run a scenario as Helm is expected to apply its chart, and list the other ways in which it may.
 
         Raises:
             KschedError: The chart cannot be rendered, or the scenario cannot be run.
@@ -128,11 +125,10 @@ class ChartRunner:
             rendered = replace(scenario, manifests=manifests, base=base)
             return ask(rendered, replace(question, pruned=variant.pruned), state, progress)
 
-        def ask_briefly(variant: Variant) -> ScenarioRun:
-            try:
-                return ask_variant(variant, cluster.without_fixes(), SILENT)
-            except KschedError as error:
-                return ScenarioRun(scenario_error_result(scenario, error))
+        def other_history(variant: Variant) -> OtherHistory:
+            assert variant.fork is not None
+            ask_briefly = partial(ask_variant, variant, cluster.without_fixes(), SILENT)
+            return OtherHistory(Alternative.CHART_HISTORY, variant.fork.other, ask_briefly, variant.fork.finding)
 
         expected_observer = VerdictFilter(observer) if plan.variants[1:] else observer
         try:
@@ -140,8 +136,8 @@ class ChartRunner:
         except KschedError as error:
             add_values_hint(error)
             raise
-        run, doubts = _best_run(expected, plan.variants[1:], ask_briefly)
-        return _with_findings(run, [*doubts, *plan.findings], cluster)
+        histories = [*expected.other_histories, *map(other_history, plan.variants[1:])]
+        return replace(expected, other_histories=histories, helm_findings=plan.findings)
 
     def _settled_caveats(self) -> Iterator[str]:
         """Yield the ids of the findings that the flags of a known command rule out."""
@@ -173,43 +169,3 @@ def only_chart(manifests: Sequence[str]) -> str | None:
     if charts[1:]:
         raise UsageError("a release has only one chart", hint="Check each chart separately.")
     return charts[0] if charts else None
-
-
-def _best_run(
-    expected: ScenarioRun, others: Sequence[Variant], ask: Callable[[Variant], ScenarioRun]
-) -> tuple[ScenarioRun, list[Finding]]:
-    """Return the expected run, or else one that passes, and a doubt for each fact that changes the answer."""
-    doubts: dict[str, Finding] = {}
-    for variant in others:
-        assert variant.fork is not None
-        other = ask(variant)
-        if not expected.report.passed and other.report.passed:
-            return other, [variant.fork.finding(_failure(expected), is_expected_worse=True)]
-        if expected.report.passed and (problem := _further_problem(expected, other)):
-            doubts.setdefault(variant.fork.other, variant.fork.finding(problem, is_expected_worse=False))
-    return expected, list(doubts.values())
-
-
-def _failure(run: ScenarioRun) -> str:
-    return Standing.of([*run.report.failures(), *run.report.caveats], run.blocked, fails=True).problem
-
-
-def _further_problem(passing: ScenarioRun, other: ScenarioRun) -> str:
-    if not other.report.passed:
-        return _failure(other)
-    known = {caveat.code for caveat in passing.report.caveats if caveat.is_open}
-    doubts = [caveat for caveat in other.report.caveats if caveat.is_open and caveat.code not in known]
-    return Standing.of(doubts).problem if doubts else ""
-
-
-def _with_findings(run: ScenarioRun, findings: Sequence[Finding], cluster: Cluster) -> ScenarioRun:
-    """Add findings to a finished run, so that no base revision can excuse them."""
-    report = run.report
-    if report.simulation is None or not findings:
-        return run
-    caveats = dict.fromkeys(caveat_of(finding, cluster.allowed_caveats) for finding in findings)
-    simulation = replace(report.simulation, cluster=with_caveats(report.simulation.cluster, *caveats))
-    if not any(caveat.blocks for caveat in caveats):
-        return replace(run, report=replace(report, simulation=simulation))
-    # No change to the pods gets past Helm's refusal.
-    return replace(run, report=replace(report, simulation=simulation, passed=False, fixes=[], remedies=[]), fixes=())

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.search.proof import as_assumed
+from kschedctl.advice.search.proof import as_assumed, with_doubt
 from kschedctl.causes.steps.fix_keys import FixKey, joined_fixes
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES
@@ -25,6 +25,8 @@ from kschedctl.operations.gate.charts.smaller_release import smaller_releases
 from kschedctl.operations.gate.charts.traces import key_of_object
 from kschedctl.operations.gate.charts.value_search import FieldChange, ValueSearch, field_changes
 from kschedctl.operations.gate.scenario import ScenarioRun
+from kschedctl.operations.shared.fixes.labels import outcome_of_fix
+from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.fixes import FixReport, HelmValue, ManifestEdit, RemedyChange
 from kschedctl.reports.gate.model import ScenarioResult
 from kschedctl.sources.line_map import path_text
@@ -50,6 +52,7 @@ class ChartSteps:
         self._client = session.target.client
         self._label = session.target.label
         self._report = report
+        self._standing = Standing.of(report.caveats)
         self._ask_again = ask_again
         self._outcomes: dict[FixKey, tuple[dict[FieldChange, list[ValueChange]], ScenarioResult] | None] = {}
 
@@ -82,7 +85,7 @@ class ChartSteps:
 
         def passes(changes: Sequence[Change]) -> bool:
             result = self._ask_again(changes, ()).report
-            return result.passed and _doubts(result) <= _doubts(self._report)
+            return result.passed and not Standing.of(result.caveats).problem_beyond(self._standing)
 
         blocked = {key_of_object(entry.workload) for entry in self._report.causes}
         objects = self._session.objects(()) or {}
@@ -105,7 +108,8 @@ class ChartSteps:
             yield as_assumed(fix)
         elif self._confirms(outcome[1], fix):
             steps = self._steps(fix.steps, outcome[0])
-            yield replace(fix, steps=steps, text=". ".join(step.text for step in steps))
+            doubt = outcome_of_fix(outcome[1].caveats, self._report.caveats).doubt if fix.is_complete else ""
+            yield with_doubt(replace(fix, steps=steps, text=". ".join(step.text for step in steps)), doubt)
 
     def _is_in_chart(self, edit: ManifestEdit) -> bool:
         return edit.file == self._label
@@ -138,7 +142,8 @@ class ChartSteps:
         if result.error is not None:
             return False
         if fix.is_complete:
-            return result.passed and (not self._report.passed or _doubts(result) < _doubts(self._report))
+            removes_doubt = bool(self._standing.problem_beyond(Standing.of(result.caveats)))
+            return result.passed and (not self._report.passed or removes_doubt)
         before, after = ({entry.workload for entry in report.causes} for report in (self._report, result))
         return after <= before and (after.isdisjoint(fix.helps) or not fix.removes_cause)
 
@@ -214,10 +219,6 @@ class ChartSteps:
             value=value,
         )
         return edit, f"{f'no {key}' if change.is_removal else _entry(key, change.value)} in {origin.name}:{line}"
-
-
-def _doubts(report: ScenarioResult) -> int:
-    return sum(caveat.is_open for caveat in report.caveats)
 
 
 def _entry(key: str | int, value: Any) -> str:

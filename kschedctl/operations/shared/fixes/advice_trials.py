@@ -18,13 +18,12 @@ from kschedctl.advice.definitions import change_target
 from kschedctl.advice.question import NO_BETTER, FixOutcome
 from kschedctl.advice.sources.proposal_steps import step_of_proposal
 from kschedctl.causes.base import key_of_named
-from kschedctl.findings.checks.motion import UNDER_WAY
-from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.advice_results import AdviceResult, AdviceResults, reason_of
+from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import definitions_of, tested_advice
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.diagnostic.findings import ranked_doubts
@@ -69,11 +68,11 @@ class AdviceTrials(Struct, frozen=True):
         results = []
         for problem, proposals in islice(_untested(answer), _MAX_TESTED):
             others = [failure for failure in failures if failure != problem]
-            results += self._results(proposals[:_MAX_ALTERNATIVES], problem, others)
+            results += self._results(proposals[:_MAX_ALTERNATIVES], problem, others, answer.caveats)
         return AdviceResults(results)
 
     def _results(
-        self, proposals: Sequence[Proposal], problem: _Problem, others: Sequence[_Problem]
+        self, proposals: Sequence[Proposal], problem: _Problem, others: Sequence[_Problem], before: Sequence[Caveat]
     ) -> list[AdviceResult]:
         """Return the results of the proposals that pass, or else of the first that is known to fail."""
         definitions = definitions_of(self.cluster, self.release)
@@ -89,7 +88,7 @@ class AdviceTrials(Struct, frozen=True):
             )
             if is_still_refused and not any(map(definitions.file_of, filter(None, map(change_target, changes)))):
                 return NO_BETTER  # a fix edits a manifest, but only follows a change, whose request stays refused
-            outcome = _outcome(after, proposal, problem, others)
+            outcome = _outcome(after, proposal, problem, others, before)
             return NO_BETTER if not outcome.keeps_cause and definitions.refuses(changes) else outcome
 
         blocked = [key_of_named(obj) for obj in problem.workloads]
@@ -98,8 +97,10 @@ class AdviceTrials(Struct, frozen=True):
         return [result for result in results if result.passes] or results[:1]
 
 
-def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Sequence[_Problem]) -> FixOutcome:
-    """Return what the answer `after` a proposal shows about its problem. The `others` were there before."""
+def _outcome(
+    after: Answer, proposal: Proposal, problem: _Problem, others: Sequence[_Problem], before: Sequence[Caveat]
+) -> FixOutcome:
+    """Return what the answer `after` a proposal shows about its problem. The `others` were there `before`."""
     remaining = _failures(after)
     unexplained = [failure for failure in remaining if not any(map(failure.is_like, others))]
     no_effect = replace(NO_BETTER, obstacle=Wording(""))
@@ -118,13 +119,7 @@ def _outcome(after: Answer, proposal: Proposal, problem: _Problem, others: Seque
     doubts = ranked_doubts(after.caveats)
     if not (after.simulated == "yes" or remaining) or _keeps_doubt(problem.source, doubts):
         return NO_BETTER
-    has_race = any(doubt.code == ORDER_DEPENDENT.id for doubt in doubts)
-    return FixOutcome(is_blocked=bool(remaining), depends_on_order=has_race, doubt=doubt_under_way(doubts))
-
-
-def doubt_under_way(caveats: Sequence[Caveat]) -> str:
-    """Return how an answer depends on what is under way in the cluster, if it does."""
-    return next((caveat.reason for caveat in caveats if caveat.is_open and caveat.code == UNDER_WAY.id), "")
+    return replace(outcome_of_fix(after.caveats, before), is_blocked=bool(remaining))
 
 
 def _blames_patched_object(failure: _Problem, proposal: Proposal) -> bool:

@@ -1,0 +1,21 @@
+"""Label a fix by comparing the answer with it to the answer without it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from kschedctl.advice.question import FixOutcome
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.operations.shared.standing import Standing
+from kschedctl.reports.model import Caveat
+
+
+def outcome_of_fix(after: Collection[Caveat], before: Collection[Caveat]) -> FixOutcome:
+    """Return the outcome of a fix, given the findings with it and without it. A race has a label of its own."""
+    races = [caveat for caveat in after if caveat.is_open and caveat.code == ORDER_DEPENDENT.id]
+    doubts = Standing.of([caveat for caveat in after if caveat.is_open and caveat not in races])
+    return FixOutcome(
+        is_blocked=Standing.of(after).fails,
+        depends_on_order=bool(races),
+        doubt=doubts.problem_beyond(Standing.of(before)),
+    )
