@@ -214,6 +214,11 @@ def as_assumed(report: _Report) -> _Report:
     return replace(report, proof="assumed")
 
 
+def before_further_step(report: _Report, proof: Proof) -> _Report:
+    """Lower the `proof` in the report of a fix that removes the cause, if a yes needs one more step."""
+    return replace(report, proof="partial", removes_cause=True) if proof == "passes" else report
+
+
 def with_doubt(report: _Report, doubt: str) -> _Report:
     """Lower the `proof` in the report of a fix that passes, if it has a `doubt` in another state of the cluster."""
     return replace(as_assumed(report), doubt=doubt) if doubt else report

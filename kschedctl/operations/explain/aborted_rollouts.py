@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.advice.search.proof import before_further_step
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import PodStatus
 from kschedctl.objects.wording import Wording, describe_command, quotation
@@ -95,9 +96,7 @@ def _before_retry(fix: FixReport, rollout: AbortedRollout) -> FixReport:
         consequence = join_sentences(steps[-1].consequence, "Then retry the rollout.")
         commands = [*steps[-1].commands, _retry_command(rollout)] if steps[-1].commands else []
         steps[-1] = replace(steps[-1], consequence=consequence, commands=commands)
-    if fix.proof != "passes":
-        return replace(fix, steps=steps)
-    return replace(fix, steps=steps, proof="partial", removes_cause=True)
+    return before_further_step(replace(fix, steps=steps), fix.proof)
 
 
 def _retry_command(rollout: AbortedRollout) -> str:
