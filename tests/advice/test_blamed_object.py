@@ -37,7 +37,8 @@ def test_jobs_that_cannot_start_are_deleted_before_a_node_is_added(command, wait
     first, *others = case.run().report["fixes"]
 
     assert [change["object"]["name"] for change in first["changes"]] == ["run-0", "run-1"]
-    assert (first["proof"], first["harms"]) == ("passes", [])
+    # The release has the image that the Jobs fail to pull.
+    assert (first["proof"], first["harms"]) == ("assumed" if waiting == "ImagePullBackOff" else "passes", [])
     assert ["new-node"] in [fix["kinds"] for fix in others]
     assert with_fix(case, first)["verdict"] != "no"
 

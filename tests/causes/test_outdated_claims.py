@@ -33,7 +33,8 @@ def first_fix(template_fields, claim_fields):
         for ordinal in range(2)
     ]
     cluster = [m.node("a1"), DEFAULT_CLASS, *claims]
-    fixes = cli.ask_json("simulate", cluster, [stateful_set(**template_fields)]).report["fixes"]
+    command = "simulate --allow-caveat kind-absent"  # the cluster has no CSINode
+    fixes = cli.ask_json(command, cluster, [stateful_set(**template_fields)]).report["fixes"]
     return fixes[0] if fixes else {"changes": []}
 
 

@@ -15,7 +15,13 @@ from tests.support import manifests as m
 
 GALLERY, RECORDED = gallery_inputs(), recorded_inputs()
 INPUTS = GALLERY | RECORDED
-SAMPLE = {*random.Random(0).sample(sorted(GALLERY), 30), *random.Random(0).sample(sorted(RECORDED), 10), *EXCEPTIONS}
+WITH_NEW_DOUBT = ("gallery-LaunchesIntoDeadZone", "gallery-PVCUnusable", "gallery-ReleaseOrder")
+SAMPLE = {
+    *random.Random(0).sample(sorted(GALLERY), 30),
+    *random.Random(0).sample(sorted(RECORDED), 10),
+    *WITH_NEW_DOUBT,
+    *EXCEPTIONS,
+}
 
 
 @pytest.fixture(autouse=True)

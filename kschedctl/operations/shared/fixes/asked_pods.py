@@ -19,6 +19,7 @@ from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.shared.fixes.labels import with_new_doubt
 from kschedctl.operations.shared.fixes.questions import failures_of_checks
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
@@ -166,16 +167,25 @@ class AskedPods(Struct, frozen=True, dict=True):
         """See `TrialQuestion.find_failures`."""
         if self.simulation.problem(result):
             return FixOutcome([self.simulation])
-        caveats = [*self.cluster.summary.caveats, *self._own_findings(result, inputs.release)]
+        findings = self._findings(result, inputs.release)
+        caveats = [*self.cluster.summary.caveats, *filter(self.is_blocked_by, findings)]
         deletes_old_pods = self.cluster.rollout is RolloutMode.RECREATE
         fits_alone = deletes_old_pods or all(self._fit_alone(inputs))
-        return failures_of_checks(caveats, is_blocked=has_gated_manifest(inputs) or not fits_alone)
+        outcome = failures_of_checks(caveats, is_blocked=has_gated_manifest(inputs) or not fits_alone)
+        return with_new_doubt(outcome, findings, lambda: self._caveats_without_fix)
+
+    @cached_property
+    def _caveats_without_fix(self) -> list[Caveat]:
+        cluster = self.cluster
+        result = self._simulate(cluster.session, trial_options(cluster.options), self.spec(cluster.records.store))
+        return [*cluster.summary.caveats, *self._findings(result, self.release)]
+
+    def _findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
+        return self.cluster.caveats(SettledCluster(self.cluster.input, result, release))
 
     def _own_findings(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
         """Return the findings about the workloads. A check may refuse pods that have a node, or not let them start."""
-        return list(
-            filter(self.is_blocked_by, self.cluster.caveats(SettledCluster(self.cluster.input, result, release)))
-        )
+        return list(filter(self.is_blocked_by, self._findings(result, release)))
 
     def is_blocked_by(self, caveat: Caveat) -> bool:
         """Return whether a finding blocks one of the workloads."""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+
+from msgspec.structs import replace
 
 from kschedctl.advice.question import FixOutcome
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
@@ -19,3 +21,12 @@ def outcome_of_fix(after: Collection[Caveat], before: Collection[Caveat]) -> Fix
         depends_on_order=bool(races),
         doubt=doubts.problem_beyond(Standing.of(before)),
     )
+
+
+def with_new_doubt(
+    outcome: FixOutcome, after: Collection[Caveat], before: Callable[[], Collection[Caveat]]
+) -> FixOutcome:
+    """Add the doubt that a passing fix brings. `before` finds the caveats without it, which few fixes need."""
+    if not (outcome.passes and any(caveat.is_open for caveat in after)):
+        return outcome
+    return replace(outcome, doubt=outcome_of_fix(after, before()).doubt)

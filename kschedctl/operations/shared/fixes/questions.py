@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import cached_property
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -37,6 +38,7 @@ from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.proposal import Proposal
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.blocked_pods import blocked_at_end, with_autoscaler_step
+from kschedctl.operations.shared.fixes.labels import with_new_doubt
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.drain.model import Drain
@@ -304,9 +306,16 @@ class Advice:
         for simulation in self._later_simulations:
             if simulation.problem(simulation.question.run(inputs.session, self._trials.question.options, inputs.spec)):
                 return FixOutcome([simulation])
+        caveats = self._caveats_of(result, inputs.release)
+        return with_new_doubt(failures_of_checks(caveats, result), caveats, lambda: self._caveats_without_fix)
+
+    @cached_property
+    def _caveats_without_fix(self) -> list[Caveat]:
+        return self._caveats_of(self._first, self._prepared.release)
+
+    def _caveats_of(self, result: SimulationResult, release: ManifestSet) -> list[Caveat]:
         cluster = self._prepared.cluster
-        settled = replace(self._prepared, release=inputs.release).settled(result)
-        return failures_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)], result)
+        return [*cluster.summary.caveats, *cluster.caveats(replace(self._prepared, release=release).settled(result))]
 
     @best_effort
     def _for_question(self, ask: Ask | None) -> list[Fix]:
