@@ -9,4 +9,8 @@ EXCEPTIONS = {
         "The fix is proved for the DaemonSet, and says that a preempted pod cannot be rescheduled. Without a name, "
         "`explain` then reports that pod, and its step adds a node."
     ),
+    "cases-cases-36-csi-attach-limit-reached-1": (
+        "This input is not in the repository. `explain` proves the new node for the one pod that fails alone. Once "
+        "both pods pass alone, it schedules them together, and the other one moves away from its ReadWriteOnce PVC."
+    ),
 }
