@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
@@ -140,10 +142,17 @@ class StatefulSetRollout(WorkloadRollout):
         self, api_state: ApiState, workload: StatefulSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
-        self._workload = workload
-        self._desired_ordinals = desired_ordinals(workload)
+        self._applied = workload
         self._new_pod_by_ordinal = {pod_ordinal(pod.name): pod for pod in new_pods}
         api_state.outdated_pods.update(map(pod_key, self._outdated_pods(self._old_pods())))
+
+    @property
+    def _workload(self) -> StatefulSet:
+        """The applied StatefulSet with its current replicas, which an autoscaler may have changed since."""
+        current = self._api_state.ownership.workload(self.key)
+        if not isinstance(current, StatefulSet) or current.spec.replicas == self._applied.spec.replicas:
+            return self._applied
+        return replace(self._applied, spec=replace(self._applied.spec, replicas=current.spec.replicas))
 
     @property
     def is_scaling_down(self) -> bool:
@@ -175,10 +184,11 @@ class StatefulSetRollout(WorkloadRollout):
         return pods.next_sync(outdated, lambda pod: pod.name in available_names)
 
     def _outdated_pods(self, old_pods: Sequence[Pod]) -> list[Pod]:
+        desired = desired_ordinals(self._workload)
         return [
             pod
             for pod in old_pods
-            if (ordinal := pod_ordinal(pod.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
+            if (ordinal := pod_ordinal(pod.name)) in self._new_pod_by_ordinal or ordinal not in desired
         ]
 
     def _shutdown_mode(self, pod: Pod) -> ShutdownMode:
