@@ -60,11 +60,19 @@ def runs(*orders):
     [
         ([{"a": 9, "b": 2}] * 6 + [{"a": 9, "b": 1}] * 4, True),
         ([{"a": 9, "b": 2}] * 5 + [{"a": 9, "b": 1}] * 5, False),
+        ([{"a": 9, "b": 2}] * 8 + [{"a": 9, "b": 10}] * 2, True),
         ([{"a": 9, "b": 1, "added": 1}] * 9 + [{"a": 9, "b": 1}], False),
     ],
-    ids=["most orders", "half of the orders", "added node"],
+    ids=["most orders", "half of the orders", "sometimes the worst", "added node"],
 )
 def test_sum_counts_if_the_same_losses_lack_more_in_most_orders(after, is_worse):
     compared = ComparedPools(frozenset(), runs(*[{"a": 9, "b": 1}] * 10), runs(*after), [("a",), ("b",)])
 
     assert bool(compared.worsened) == is_worse
+
+
+def test_sum_does_not_count_if_no_loss_is_large_in_every_order():
+    before = runs(*[{"a": 3}] * 7, *[{"a": 1}] * 3)
+    after = runs(*[{"a": 3, "b": 3}] * 7, *[{"a": 1}] * 3)
+
+    assert not ComparedPools(frozenset(), before, after, [("a",), ("b",)]).worsened
