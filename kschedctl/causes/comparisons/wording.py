@@ -305,7 +305,7 @@ class _MismatchWording:
         text = f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
         tainted_nodes = [node.name for node in self._facts.session.cluster.nodes.objects if taint in node.spec.taints]
         if has.object and has.object.name in tainted_nodes and tainted_nodes[1:]:
-            text += f", which is also on {plural(len(tainted_nodes) - 1, 'other node')}"
+            text += f" and {plural(len(tainted_nodes) - 1, 'other node')}"
         return text
 
     def _resource_text(self, has: Setting, holder: str) -> str:
