@@ -33,7 +33,7 @@ def test_binding_mode_leads_for_a_new_volume(command, fields):
     assert cause_of(screen, "db").settings[0].path == "/volumeBindingMode"
     (action,) = screen.first_step.actions
     assert "WaitForFirstConsumer" in action.instruction
-    assert not action.commands
+    assert list(action.commands) == ["kubectl get storageclass zonal -o yaml"]  # nothing that deletes the volume
 
 
 @pytest.mark.parametrize(
