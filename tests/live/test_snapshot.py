@@ -187,7 +187,7 @@ class TestRbac:
         entry = next(entry for entry in snapshot.header.missing if entry.reason == "Forbidden")
         assert entry.resource == "poddisruptionbudgets.policy"
         assert entry.message == "poddisruptionbudgets.policy is forbidden"
-        assert "preemption" in entry.weakens
+        assert "no PDB protects" in entry.weakens
         assert entry.rule is not None
         assert msgspec.to_builtins(entry.rule) == {
             "apiGroups": ("policy",),
