@@ -7,6 +7,7 @@ from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, gate, job, patched, with_fix
 from tests.support.check_clusters import app, running
+from tests.support.crowded_clusters import csi_node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -98,8 +99,9 @@ def test_unbound_pvc_of_the_release_is_recreated_only_if_it_exists(is_applied):
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
     workload = m.deployment("web", 1, m.pod_spec(500, volumes=volumes))
     live = [claim, *stuck(workload)] if is_applied else app("other", "a1")
+    storage = [m.storage_class(), csi_node("a1", 10), csi_node("b1", 10)]
 
-    fix = cli.ask_json("gate", [*NODES, m.storage_class(), *live], [claim, workload]).report["fixes"][0]
+    fix = cli.ask_json("gate", [*NODES, *storage, *live], [claim, workload]).report["fixes"][0]
 
     assert (fix["proof"], deletions(fix)) == ("passes", ["PersistentVolumeClaim"] * is_applied)
 
