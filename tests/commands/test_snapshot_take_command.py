@@ -85,7 +85,7 @@ def test_forbidden_resource_is_reported_with_rbac_hint(run, server):
     server.always("/apis/policy/v1/poddisruptionbudgets", forbidden)
     result = run("snapshot", "take", "--kubeconfig", "config", "-o", "s.json")
     assert result.code == 0
-    assert "missing: poddisruptionbudgets.policy (Forbidden): assuming no PDB" in result.err
+    assert "missing: poddisruptionbudgets.policy (Forbidden): assuming that no PDB" in result.err
     assert "hint: `kschedctl snapshot rbac`" in result.err
 
 
