@@ -126,7 +126,7 @@ def test_explain_imports_nothing_that_it_does_not_use(module):
         (
             "causes",
             {"base", "naming", "reasons", "resources", "resources.request_parts", "steps.suspect"}
-            | {"steps", "steps.costs", "steps.edits", "steps.kinds", "steps.step"},
+            | {"steps", "steps.costs", "steps.edits", "steps.fix_keys", "steps.kinds", "steps.step"},
         ),
         ("advice", {"best_effort", "fix", "search_limits"}),
         ("live", set()),
