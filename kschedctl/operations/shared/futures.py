@@ -115,7 +115,7 @@ class Futures:
         return frozenset(motion for motion in self.uncertain if motion.is_expected)
 
     def cluster(self, guesses: Guesses, kept_pods: Iterable[Key] = ()) -> Cluster:
-        """Return a state, with the note on what it assumes. The `kept_pods` keep their capacity for good."""
+        """Return a state, with the note on what it assumes. The `kept_pods` never free their capacity."""
         finish = _keeping(self._finish(guesses), kept_pods)
         if not (finish.motions or finish.stalled):
             return self._with_objects(self._cluster.objects, finish.lingering) if finish.lingering else self.present
