@@ -14,6 +14,10 @@ _MANAGED_LABEL: Final = re.compile(
     r"(?!node-role\.|node-restriction\.)([^/]*\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|karpenter\.sh|k8s\.aws|amazonaws\.com|aws\.com|eksctl\.io"
     r"|google\.com|gke\.io|azure\.com|openshift\.io|nvidia\.com|digitalocean\.com|oraclecloud\.com)/"
 )
+_TEMPORARY_STATE: Final = re.compile(
+    r"maint|upgrad|drain|decom|retir|deprecat|migrat|reboot|repair|broken|faulty|quarantin|cordon|hold|freeze|frozen"
+    r"|temp|debug|disabl|(no|not)[-_]?(schedul|ready|use)"
+)
 
 
 def is_managed_label(label_key: str) -> bool:
@@ -25,3 +29,8 @@ def is_managed_label(label_key: str) -> bool:
 def is_maintenance_taint(taint: Taint) -> bool:
     """Return whether a taint says that its node may be about to go down."""
     return "maintenance" in str(taint).lower()
+
+
+def may_take_node_out_of_use(taint: Taint) -> bool:
+    """Return whether a taint's words suggest that it keeps all new pods away, and reserves its node for none."""
+    return bool(_TEMPORARY_STATE.search(f"{taint.key}={taint.value}".lower()))

@@ -10,19 +10,11 @@ from tests.accuracy.consistency import same_causes
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.causes import NODES, SPEC, first_paths, running
+from tests.support.causes import NODES, SPEC, first_paths, rolling_out, running
 from tests.support.input_files import write_list
 
 SYSTEM_CLASS = m.priority_class("system-node-critical", 2_000_001_000)
 ON_BATCH = {"nodeSelector": {"pool": "batch"}, "tolerations": [m.POOL_TAINT]}
-
-
-def rolling_out(old_spec, new_spec, node="a1"):
-    """Return a Deployment whose new pod is pending."""
-    deployment, new = s.deployment("web", 1, new_spec)
-    old = s.deployment("web", 1, old_spec)[1]
-    old["metadata"] |= {"name": "web-old", "uid": "old", "creationTimestamp": s.ago(600)}
-    return [deployment, old, new, s.pod("web-old-1", old, on=node), s.pod("web-abc-1", new, on="")]
 
 
 def first_setting(report):

@@ -16,6 +16,14 @@ def running(spec, node="a1"):
     return [deployment, replica_set, s.pod("web-abc-1", replica_set, on=node)]
 
 
+def rolling_out(old_spec, new_spec, node="a1"):
+    """Return a Deployment whose new pod is pending."""
+    deployment, new = s.deployment("web", 1, new_spec)
+    old = s.deployment("web", 1, old_spec)[1]
+    old["metadata"] |= {"name": "web-old", "uid": "old", "creationTimestamp": s.ago(600)}
+    return [deployment, old, new, s.pod("web-old-1", old, on=node), s.pod("web-abc-1", new, on="")]
+
+
 def first_paths(report):
     return [operation["path"] for change in report["fixes"][0]["changes"] for operation in change["patch"]]
 

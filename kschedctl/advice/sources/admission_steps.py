@@ -19,6 +19,7 @@ from kschedctl.advice.question import Failures
 from kschedctl.advice.sources.suspect_steps import undo_steps
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.resources.request_fixes import quantity_text
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
@@ -45,6 +46,8 @@ from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import pod_template
 
 _STARTING_REQUESTS: Final = {"cpu": "100m", "memory": "128Mi"}
+_MIN_GUESSED_LIMIT: Final = 512 * 2**20
+_LIMIT_TO_REQUEST_RATIO: Final = 2
 _MIN_ROUNDED_BYTES: Final = 4 * 2**30
 
 
@@ -135,6 +138,7 @@ class _UnsetAmount(NamedTuple):
         section: Either `requests` or `limits`.
         resource: The resource, such as `cpu`.
         running_amount: The value in a running pod of the workload, or None.
+        running_request: The same container's request for the resource in that pod, or None.
     """
 
     path: Tokens
@@ -142,6 +146,7 @@ class _UnsetAmount(NamedTuple):
     section: str
     resource: str
     running_amount: object
+    running_request: object
 
 
 def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -171,19 +176,23 @@ def _set_amounts_step(
 ) -> ChangeStep | None:
     """Return the step that sets all `unset_amounts`, or None if there are none or one has no safe value.
 
-    A limit that is too low can kill the container, so it comes from a running pod or the `sibling`.
+    A limit that is too low can kill the container, so it comes from a running pod or the `sibling`. Otherwise, a
+    memory limit is well above the request with which the container runs, and the step asks the user to check it.
     """
     if not unset_amounts:
         return None
     document = trials.question.what_changed.document(key)
     operations: list[Operation] = []
     containers_by_setting: dict[str, list[str]] = {}
+    has_guessed_limit = False
     for unset in unset_amounts:
         amount = unset.running_amount
         if not amount and sibling:
             amount = getattr(sibling.resources, unset.section).get(unset.resource)
         if not amount and unset.section == "requests":
             amount = _STARTING_REQUESTS.get(unset.resource)
+        if not amount and (amount := _generous_limit(unset)):
+            has_guessed_limit = True
         if not amount:
             return None
         operations.append(add_with_parents(document, amount, *unset.path))
@@ -191,7 +200,9 @@ def _set_amounts_step(
         containers_by_setting.setdefault(f"{unset.section}.{unset.resource}: {amount}", []).append(unset.container)
 
     containers = list(dict.fromkeys(chain.from_iterable(containers_by_setting.values())))
-    if sibling:
+    if has_guessed_limit:
+        consequence = "that is a guess. Check the peak usage first, because a container is killed above its limit"
+    elif sibling:
         consequence = f"these values follow container {sibling.name}, so check actual usage"
     elif any(unset.running_amount is None for unset in unset_amounts):
         consequence = "these are starting values, so check actual usage"
@@ -206,6 +217,17 @@ def _set_amounts_step(
         places=(str(key),),
         evidence=tuple(SuspectField(key, pointer(*unset.path)) for unset in unset_amounts),
     )
+
+
+def _generous_limit(unset: _UnsetAmount) -> str:
+    """Return a memory limit well above the request of the running container, or "" if it has no request.
+
+    No cpu limit is guessed, because containers often burst to many times their cpu request.
+    """
+    if not unset.running_request or unset.resource != "memory":
+        return ""
+    request = parse_quantity(str(unset.running_request)).value()
+    return quantity_text("memory", max(_LIMIT_TO_REQUEST_RATIO * request, _MIN_GUESSED_LIMIT))
 
 
 def _unset_amounts(workload: Workload, refused: TrackedPod, running: Sequence[Pod]) -> Iterator[_UnsetAmount]:
@@ -230,6 +252,7 @@ def _unset_amounts(workload: Workload, refused: TrackedPod, running: Sequence[Po
         path: Tokens = (*template_path(type(workload).__name__), "spec", field, index, "resources")
         present = refused_resources.get(container.name, container.resources)
         running_limits = getattr(running_resources.get(container.name), "limits", {})
+        running_requests = getattr(running_resources.get(container.name), "requests", {})
         for section, demanded in demanded_by_section.items():
             running_amounts = getattr(running_resources.get(container.name), section, {})
             for resource in dict.fromkeys([*demanded, *running_amounts]):
@@ -237,8 +260,8 @@ def _unset_amounts(workload: Workload, refused: TrackedPod, running: Sequence[Po
                 # would replace a request that only a LimitRange or a webhook sets.
                 kept = container.resources if resource in running_limits else present
                 if resource not in present.limits and resource not in getattr(kept, section):
-                    amount = running_amounts.get(resource)
-                    yield _UnsetAmount((*path, section, resource), container.name, section, resource, amount)
+                    amounts = running_amounts.get(resource), running_requests.get(resource)
+                    yield _UnsetAmount((*path, section, resource), container.name, section, resource, *amounts)
 
 
 def workloads_with_uncreated_pods(failures: Failures) -> Iterator[tuple[WorkloadKey, TrackedPod, Workload]]:

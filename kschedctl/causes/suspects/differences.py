@@ -50,6 +50,9 @@ _ESSENTIAL_ADDITIONS: Final = {
     _ACCOUNT: "The pods then lack the roles and cloud identity of their own ServiceAccount.",
 }
 """The fields whose new values a release needs in order to work, each with the warning for taking the value back."""
+_DEMANDING_QUOTA_ENTRY: Final = re.compile(r"(requests\.|limits\.)?(cpu|memory)")
+"""A ResourceQuota with such an entry rejects every container that does not set it."""
+_QUOTA_ENTRY_REMOVAL: Final = "That lifts the cap for the whole namespace, so ask the quota's owner first."
 _MISTAKEN_GROWTH: Final = 100
 """An amount that grows by this factor or more is taken for a mistake."""
 
@@ -93,16 +96,19 @@ def undone_differences(
             looks_meant=all(_looks_meant(difference, is_known) for difference in group),
             is_difference=True,
         )
-        if consequence := next(filter(None, map(_consequence_of_removal, group)), ""):
+        only_removes = all(difference.old is None for difference in group)
+        if only_removes and (consequence := next(filter(None, map(_consequence_of_removal, group)), "")):
             suspect = replace(suspect, kind=FixKind.WORKAROUND, note=consequence)
         suspects.append(suspect)
     return suspects
 
 
-def _consequence_of_removal(difference: FieldDifference) -> str:
-    """Return the warning for taking back an essential addition, or "" for any other difference."""
-    path = difference.path[:-1] if isinstance(difference.path[-1], int) else difference.path
-    return _ESSENTIAL_ADDITIONS.get(str(path[-1]), "") if difference.old is None else ""
+def _consequence_of_removal(addition: FieldDifference) -> str:
+    """Return the warning for taking back an essential addition, or "" for any other."""
+    path = addition.path[:-1] if isinstance(addition.path[-1], int) else addition.path
+    if path[:-1] == ("spec", "hard") and _DEMANDING_QUOTA_ENTRY.fullmatch(str(path[-1])):
+        return _QUOTA_ENTRY_REMOVAL
+    return _ESSENTIAL_ADDITIONS.get(str(path[-1]), "")
 
 
 def _group_key(difference: FieldDifference, document: Any) -> object:

@@ -290,16 +290,23 @@ class WhatChanged:
         for dependency in islice(dependencies, _MAX_REFERENCES):
             typos_in_dependencies += near_misses(_object_key(dependency), dependency, (), self._vocabulary)
 
+        spec_path = (*template_path(key.kind), "spec")
+        typos = [
+            *near_misses(key, spec, spec_path, self._vocabulary),
+            *near_config_maps(key, spec, spec_path, self._vocabulary),
+        ]
+        adaptations = list(self._mismatch_edits.adaptations(mismatches, key))
+        # Taking back a new field comes later, because correcting its value loses less.
+        slips = [suspect for suspect in differences if not suspect.looks_meant and _restores_a_value(suspect)]
         return [
-            # Taking back a new field comes later, because correcting its value loses less.
-            *(suspect for suspect in differences if not suspect.looks_meant and _restores_a_value(suspect)),
+            *(guess for guess in (*typos, *adaptations) if _completes_change(guess, slips)),
+            *slips,
             *self._mismatch_edits.corrections(mismatches, running),
             *(suspect for suspect in shown_by_running_pods if not suspect.looks_meant),
             *renamed_role(key, self.document(key), self._vocabulary),
-            *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *near_config_maps(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
+            *typos,
             *map(_with_owner_in_text, typos_in_dependencies),
-            *self._mismatch_edits.adaptations(mismatches, key),
+            *adaptations,
             *kept_field_suspects(key, self._release),
             *differences,
             *(suspect for suspect in shown_by_running_pods if suspect.looks_meant),
@@ -470,6 +477,23 @@ def _effect(suspect: Suspect) -> object:
 def _restores_a_value(suspect: Suspect) -> bool:
     """Return whether a suspect brings back an earlier value, and does not only take back a new field."""
     return any(field.before for field in suspect.evidence)
+
+
+def _completes_change(guess: Suspect, slips: Sequence[Suspect]) -> bool:
+    """Return whether a guess corrects the spelling of a changed name, to another name than the earlier one.
+
+    A release that changes `standard` to `critcal` means `critical`, so `standard` would pass and miss the point.
+    """
+    corrected = guess.evidence[0]
+    if guess.looks_meant or guess.kind or _effect(guess) in map(_effect, slips):
+        return False
+    earlier_values = [
+        field.before
+        for slip in slips
+        for field in slip.evidence
+        if field.owner == corrected.owner and f"{corrected.path}/".startswith(f"{field.path}/")
+    ]
+    return bool(earlier_values) and corrected.before not in earlier_values
 
 
 def _is_version_label_of_job(field: SuspectField) -> bool:

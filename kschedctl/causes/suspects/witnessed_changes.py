@@ -19,6 +19,9 @@ from msgspec import UNSET
 from kschedctl.causes.base import key_of_named
 from kschedctl.causes.comparisons.nodes import compare_labels, compare_tolerations
 from kschedctl.causes.comparisons.witnesses import Witnesses
+from kschedctl.causes.managed_labels import may_take_node_out_of_use
+from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
 from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, pointer, pointer_tokens, remove_op
 from kschedctl.objects.mismatch import Mismatch
@@ -71,7 +74,7 @@ class NodeChanges:
             elif change.old_value is not None:
                 yield _restore_taint(taint, change.taint_field, change.old_value, self._store.nodes)
             elif taint.effect == "NoSchedule" and self._is_on_own_nodes(taint, nodes, spec, running):
-                yield from self._remove_taint(taint)
+                yield from self._remove_taint(taint, spec)
 
     def _nodes_by_change(self, spec: PodSpec) -> dict[_NodeChange, list[Node]]:
         """Return each change that rejects a pod `spec`, with the nodes on which running pods prove the change."""
@@ -123,7 +126,21 @@ class NodeChanges:
             are_reserved = all(node.spec.taints for node in similar_nodes)
             yield _label_suspect(key, value, proven_nodes, similar_nodes if are_reserved else similar_nodes[:1])
 
-    def _remove_taint(self, taint: Taint) -> Iterator[Suspect]:
+    def _reserves_selected_pool(self, taint: Taint, spec: PodSpec) -> bool:
+        """Return whether a taint is on the whole pool that `spec` selects, as if to keep other pods out of it.
+
+        A toleration then completes the change, and the removal would open the pool again.
+        """
+        if not selects_pool(spec) or may_take_node_out_of_use(taint):
+            return False
+        untainted = [node for node in self._store.nodes if taint not in node.spec.taints]
+        if not untainted or any(matches_node(spec, node) for node in untainted):
+            return False
+        return not any(
+            selects_value(spec, node.metadata.labels.get(HOSTNAME, node.name)) for node in self._store.nodes
+        )
+
+    def _remove_taint(self, taint: Taint, spec: PodSpec) -> Iterator[Suspect]:
         """Yield an edit that removes a taint from all nodes, unless a pod on one of them tolerates the taint's key.
 
         Such a pod shows that the taint reserves the nodes.
@@ -143,6 +160,7 @@ class NodeChanges:
             tuple(evidence),
             changes=tuple(TaintNodes(name, taint, remove=True) for name in names),
             looks_meant=True,
+            kind=FixKind.UNDO if self._reserves_selected_pool(taint, spec) else None,
         )
 
 
