@@ -203,7 +203,8 @@ def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     result = cli.run("gate", "s.json", "-o", output)
     assert not result.passed
     text = " ".join(result.stdout.split())
-    assert "Next step (tested): let " in text
+    has_unread_node_class = any(obj["kind"] == "NodePool" for obj in cluster())
+    assert f"Next step ({'partly tested' if has_unread_node_class else 'tested'}): let " in text
     assert "--autoscale" in text.partition("Next step")[2]
 
 
