@@ -219,6 +219,7 @@ class _LossSearch:
 
     def __init__(self, reach: ChangeReach, tolerance: FailureTolerance) -> None:
         self._impact = impact = reach.impact
+        self._added = impact.added  # The impact must not be measured during a trial, which removes nodes.
         self._before = LossTrials(impact.before.simulator, tolerance, reach)
         self._after = LossTrials(impact.after.simulator, tolerance, reach)
         self._is_zone_loss = bool(tolerance.zones)
@@ -246,7 +247,7 @@ class _LossSearch:
 
     def _selects_only_lost_node(self, pod: TrackedPod, trial: SimulationResult) -> bool:
         """Return whether a node loss leaves no node for the nodeSelector and node affinity of a new workload."""
-        if self._is_zone_loss or pod.workload not in self._impact.added:
+        if self._is_zone_loss or pod.workload not in self._added:
             return False
         nodes = filter(is_in_service, trial.api_state.nodes)
         return not any(matches_required_node_affinity(pod.pod.spec, node) for node in nodes)
@@ -258,7 +259,7 @@ class _LossSearch:
         if key in self._lacked_pods:
             return set()
         shortages: set[LossHarm] = {harm for harm in outcome.causes[key] if isinstance(harm, ResourceShortage)}
-        if key in self._impact.added and not (shortages or key in pinned):
+        if key in self._added and not (shortages or key in pinned):
             return set()  # a new workload that is tied to a zone, or by a volume, never had that margin
         stake = contest.stakes.get(key)
         return shortages if stake and stake.most >= stake.wanted else {*shortages, outcome.owners[key]}

@@ -3,6 +3,7 @@
 import pytest
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.scenarios.baseline import only_own_violations
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, ExpectationRule, Violation, limited
@@ -286,3 +287,13 @@ def test_violation_has_the_facts_that_baselines_and_annotations_need(name):
     fields = set(first.__struct_fields__) - {"message", "effect", "task", "workload", "wording"}
     assert {field: getattr(first, field) for field in fields if getattr(first, field)} == expected
     assert (first.workload and first.workload.name) == workload
+
+
+def test_search_for_lost_margins_leaves_the_impact_as_it_is():
+    """The loss of a node leaves a pod pending. A change of a live object makes every node a suspect."""
+    agent = m.workload("DaemonSet", "agent", m.pod_spec(100))
+    cluster = session(parsed(SHOP, *NODES, *app("large", "a1", "b1", cpu=3000)))
+    specs = [SimulationSpec(), SimulationSpec(parsed(agent), changes=(Cordon("a1", cordoned=False),))]
+    impact = Impact(*(simulate(cluster, SchedulingOptions(), spec) for spec in specs))
+    list(lost_margins(ChangeReach(impact), Expectations(survives_zones=1)))
+    assert [change.after.pods for change in impact.workloads] == [len(NODES)]
