@@ -146,6 +146,8 @@ class FixOutcome(Struct, frozen=True):
     """Why the answer is uncertain, as a clause, if it depends on what is under way in the cluster."""
     obstacle: Wording | None = None
     """Why the changes fail, if a report should say so. Its reason is empty if they have no effect at all."""
+    further_problem: Callable[[SimulationResult], str] | None = None
+    """Says what else fails the main simulation in another order of events, if the command asks for more than pods."""
 
     @property
     def passes(self) -> bool:

@@ -158,7 +158,13 @@ class Trials:
             return []
         simulation = simulations[0]
         original = simulation.unordered or simulation.question
-        question = replace(original, problem=simulation.problem)
+        outcome = self._outcomes.get(self._cache_key(steps))
+        further_problem = outcome.further_problem if outcome and original is self.question.main else None
+
+        def problem(result: SimulationResult) -> str:
+            return simulation.problem(result) or (further_problem(result) if further_problem else "")
+
+        question = replace(original, problem=problem)
         in_input_order = self.result(original, steps)
         with self._verifying():
             comparison = compare_orders(

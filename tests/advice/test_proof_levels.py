@@ -60,6 +60,16 @@ def test_alternative_fix_is_tried_in_other_orders_too():
     assert [fix["proof"] for fix in report["fixes"]] == ["passes", "some-orders"]
 
 
+@pytest.mark.parametrize(("cpu", "proof"), [(2000, "passes"), (2001, "some-orders")])
+def test_fix_of_gate_passes_only_if_no_order_breaks_another_expectation(cpu, proof):
+    """If the small pod comes first, it takes the only node that `web` can use, and may be preempted there."""
+    classes = [m.priority_class("high", 1000)]
+    pinned = web(1, cpu, nodeSelector={m.HOSTNAME: "a1"}, priorityClassName="high")
+    small = m.deployment("small", 1, m.pod_spec(2000) | PREFERS_A)
+    case = Case("gate --orders 10", [CORDONED, m.node("b1", "b"), *classes], [pinned, small])
+    assert case.run().report["fixes"][0]["proof"] == proof
+
+
 def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
     # Equivalent replicas rarely race each other, so the test supplies the failed order.
     monkeypatch.setattr("kschedctl.advice.trials.Trials.other_orders", lambda _, parts, steps: list(parts))

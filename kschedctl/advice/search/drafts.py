@@ -130,6 +130,8 @@ class DraftBuilder:
                     simulations := trials.other_orders(simulations or [FailedSimulation(trials.question.main)], steps)
                 ):
                     return Draft(self.without_unneeded(steps, initial))
+                elif not trials.failures(simulations, steps).any_left:
+                    break  # That order has another problem than pods without a node, for which no step is known.
             if not (may_extend and (longer := self._extended(trials.failures(simulations, steps), source))):
                 break
             steps = with_nodes_joined(longer)

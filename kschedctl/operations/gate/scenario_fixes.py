@@ -14,7 +14,7 @@ from kschedctl.findings.checks.replacements import replacement_findings
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.evaluation import CheckedRelease, Evaluation, caveats_of_trial
 from kschedctl.operations.gate.failed_trials import MAX_TRIALS, FailedLosses, disruption_simulations
-from kschedctl.operations.gate.scenario_orders import without_trials
+from kschedctl.operations.gate.scenario_orders import release_question, without_trials
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
@@ -114,7 +114,10 @@ def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluati
         if not outcome.passes:
             return outcome
         after = caveats_of_trial(scenario, CheckedRelease(changed, result, results, comparison))
-        return outcome_of_fix(after, evaluation.caveats)
+        repeated = release_question(
+            changed.inputs(trial.release), expectations, trial.release, result, results, comparison
+        )
+        return replace(outcome_of_fix(after, evaluation.caveats), further_problem=repeated.problem)
 
     trial_kinds = (
         expectations.survives_nodes,

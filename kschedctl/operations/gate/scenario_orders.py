@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
+from functools import cache, partial
 
 from msgspec.structs import replace
 
@@ -54,6 +54,29 @@ def repeat_scenario(
     """
     session = inputs.base_session
     options = inputs.options
+    passes = all(outcome.passed for outcome in outcomes)
+    question = release_question(inputs, expectations, manifest_set, first, outcomes, comparison)
+    if passes or question.problem(first):
+        yield repeat_question(question, session, options, first.spec, first)
+    for outcome in outcomes:
+        yield from _repeated_losses(outcome, inputs)
+    if not passes:
+        return
+    if comparison is not None:  # the first order has shown nothing worse, but another may have
+        yield from (RepeatedQuestion(loss_change=change) for change in comparison.worsened_losses())
+    for outcome in outcomes:
+        yield from _repeat_trials(outcome, inputs, len(first.tasks), comparison)
+
+
+def release_question(
+    inputs: ScenarioInputs,
+    expectations: Expectations,
+    manifest_set: ManifestSet,
+    first: SimulationResult,
+    outcomes: Sequence[ExpectationResult],
+    comparison: Comparison | None,
+) -> Question:
+    """Return the question whether the release meets the expectations that need no trials, in any order of events."""
     direct_expectations = without_trials(expectations)
     passes = all(outcome.passed for outcome in outcomes)
 
@@ -65,27 +88,16 @@ def repeat_scenario(
             results = [only_own_violations(mark(each)) if each.rule in _USAGE_RULES else each for each in results]
         return {(each.title, violation.workload): violation.message for each in results for violation in each.findings}
 
-    first_violations = violations(first)
-    # What the scenario passes in spite of, because the base revision has it too, fails no other order either.
-    tolerated = first_violations if passes else {}
+    first_violations = cache(partial(violations, first))
 
     def problem(result: SimulationResult) -> str:
-        result_violations = first_violations if result is first else violations(result)
+        # What the scenario passes in spite of, because the base revision has it too, fails no other order either.
+        tolerated = first_violations() if passes else {}
+        result_violations = first_violations() if result is first else violations(result)
         return next((message for key, message in result_violations.items() if key not in tolerated), "")
 
-    if passes or first_violations:
-        placement_rules = {rule for rule, definition in expectation_types().items() if definition.reads_placement}
-        reads_placement = any(outcome.rule in placement_rules for outcome in outcomes)
-        question = Question(problem=problem, reads_placement=reads_placement)
-        yield repeat_question(question, session, options, first.spec, first)
-    for outcome in outcomes:
-        yield from _repeated_losses(outcome, inputs)
-    if not passes:
-        return
-    if comparison is not None:  # the first order has shown nothing worse, but another may have
-        yield from (RepeatedQuestion(loss_change=change) for change in comparison.worsened_losses())
-    for outcome in outcomes:
-        yield from _repeat_trials(outcome, inputs, len(first.tasks), comparison)
+    placement_rules = {rule for rule, definition in expectation_types().items() if definition.reads_placement}
+    return Question(problem=problem, reads_placement=any(outcome.rule in placement_rules for outcome in outcomes))
 
 
 def _repeated_losses(outcome: ExpectationResult, inputs: ScenarioInputs) -> Iterator[RepeatedQuestion]:
