@@ -270,8 +270,8 @@ def test_long_node_names_keep_the_table_intact(run, written):
     cluster = written("cluster.yaml", *(node(name, "1") for name in names), *pods)
     lines = run("preempt", written("pod.yaml", pod("x", "1", priority=9)), "-c", cluster).out.splitlines()
     rows = [" ".join(line.split()) for line in lines]
-    assert "ip-10-0-12-34…internal-0 * 1 0 0 chosen" in rows
-    assert "ip-10-0-12-34…internal-1 1 1 1 highest priority 1 > 0" in rows
+    assert "ip-10-0-12-34…internal-0 * 1 0 chosen" in rows
+    assert "ip-10-0-12-34…internal-1 1 1 not chosen: a victim has a" in rows
 
 
 def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):

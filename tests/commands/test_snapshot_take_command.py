@@ -185,7 +185,7 @@ class TestRbacAllowsOnlyNodesAndPods:
         result = simulate(pod("a", cpu="1"))
         assert (result.code, result.out) == (
             0,
-            "! 1 pod scheduled. The real outcome is uncertain: "
+            "! 1 pod scheduled, but the real outcome is uncertain: "
             "services, limitranges and resourcequotas could not be read "
             "(Forbidden)\n",
         )

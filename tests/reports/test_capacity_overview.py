@@ -49,7 +49,7 @@ def test_rows_totals_and_json_agree(seed):
     assert f"Pool p{sizes.index(max(sizes))} is the fullest" in text
     safe = report["growthAfterNodeLoss"]["percent"] or 0
     assert safe == min(pool["growthAfterNodeLoss"]["percent"] or 0 for pool in report["pools"])
-    assert f"grow {report['growth']['percent']}% on today's nodes, and {safe}% if a node may fail" in text
+    assert f"grow {report['growth']['percent']}% on today's nodes, or {safe}% with one node to spare" in text
     wide = cli.run(*case.arguments, "-o", "wide").stdout
     assert re.findall("Next step.*", screen)[:1] == re.findall("Next step.*", wide)[:1]
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.reports.gate.sentences import plain_title
 from tests.support import cli, own_formats
 from tests.support import manifests as m
 
@@ -70,14 +71,25 @@ def test_gate_that_fails_only_for_others_says_so_and_leads_with_the_present():
     assert "80%" in text
 
 
-def test_failing_gate_marks_each_expectation():
+@pytest.mark.parametrize("fail_mode", ["gone", "unreachable"])
+def test_failing_gate_marks_each_expectation_in_plain_words(fail_mode):
     release = [m.deployment("web", 1, m.pod_spec(3000))]
-    expectations = cli.ask_json("gate --no-fixes", CLUSTER, release).report["scenarios"][0]["expectations"]
+    command = f"gate --no-fixes --max-utilization cpu=100% --survive nodes=1 --fail-mode {fail_mode}"
+    expectations = cli.ask_json(command, CLUSTER, release).report["scenarios"][0]["expectations"]
 
-    text = cli.ask("gate --no-fixes", CLUSTER, release).text
+    text = cli.ask(command, CLUSTER, release).text
 
     assert {item["passed"] for item in expectations} == {True, False}
-    assert all(f"{'✓' if item['passed'] else '✗ not met:'} {item['title']}" in text for item in expectations)
+    for item in expectations:
+        title = plain_title(item["title"])
+        assert (f"✓ {title}" if item["passed"] else f'✗ failed the check "{title}"') in text
+        assert (title != item["title"]) == (item["rule"] in ("survives", "no-unread"))
+
+
+def test_gate_leaves_its_only_failed_default_check_to_the_headline():
+    text = cli.ask("gate --no-fixes", CLUSTER, [m.deployment("web", 1, m.pod_spec(3000))]).text
+
+    assert (text.count("✗"), text.count("✓")) == (1, 0)
 
 
 def test_replacement_that_is_preempted_too_has_its_own_name():

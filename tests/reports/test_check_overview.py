@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kschedctl.operations.check import fixes
-from kschedctl.reports.check import overview
+from kschedctl.reports.check import overview, sentences
 from kschedctl.reports.check.row_effects import effect_text, named_victims
 from kschedctl.reports.check.rows import risk_rows
 from tests.support import cli
@@ -108,3 +108,25 @@ def test_pass_names_what_stays_down_by_design_and_keeps_its_pools():
 
     assert text.startswith("!")
     assert text.index("shop/pg, shop/redis") < text.index("AFTER A NODE LOSS")
+
+
+_PINNED = {"nodeSelector": {"kubernetes.io/hostname": "a1"}}
+
+
+@pytest.mark.parametrize(
+    ("objects", "visible_effect"),
+    [
+        (app("api", "a1", "a1", pod=_PINNED), "down"),
+        (app("api", "a1", "a2", "b1", "b2", cpu=3000), "degraded"),
+        ([*app("api", "a1", "b1"), m.pdb("api", minAvailable=2)], "blocks-maintenance"),
+        ([*app("api", "a1", "a1", pod=_PINNED), m.pdb("api", minAvailable=1)], "blocks-maintenance"),
+    ],
+    ids=["no-other-node", "no-room", "pdb-allows-nothing", "pdb-waits-for-the-replacement"],
+)
+def test_only_a_drain_that_waits_is_called_blocked(objects, visible_effect, tmp_path):
+    report = checked(tmp_path, *nodes(), *objects)
+
+    (risk,) = (risk for risk in report.risks if risk.event == "drain")
+
+    assert (risk.effect, risk.visible_effect) == ("blocks-maintenance", visible_effect)
+    assert ("block a drain" in sentences.risk_state(risk)) == (visible_effect == "blocks-maintenance")

@@ -37,7 +37,7 @@ def test_lost_margins_are_never_cut(run, monkeypatch, plan):
         screen = run("view", "report.json", "-o", "table").out
         assert " ".join(warnings) in " ".join(screen.split())
         if plan == "shrink":  # The warnings must not hide the first node to remove.
-            assert f"The plan removes {report.safe_plan.nodes[0].name}" in " ".join(screen.split())
+            assert f"Removing {report.safe_plan.nodes[0].name}" in " ".join(screen.split())
 
 
 @pytest.mark.usefixtures("in_tmp_path")

@@ -106,7 +106,7 @@ def test_rows_totals_and_data_of_a_shrink_agree(shrink, seed):
         for pool in pools:
             cpu = cpu_text([node for node in plan.rooms if node.pool == pool])
             assert row["cpu"] == cpu or (row["cpu"] == "no change" and " to " not in cpu)
-            assert (row["why not fewer"] == "no spare node today") is (pool in plan.safety.failing_pools)
+            assert (row["why not fewer nodes"] == "no spare node today") is (pool in plan.safety.failing_pools)
 
 
 @pytest.mark.parametrize(
@@ -153,7 +153,7 @@ def test_survival_is_not_claimed_next_to_a_worse_node_loss(shrink, view, kind):
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 def test_formats_have_one_order(shrink, view, output):
     text = view(shrink, output).out.lower()
-    positions = [text.index(part) for part in ("can be removed", "why not fewer", "the plan removes", "next step")]
+    positions = [text.index(part) for part in ("can be removed", "why not fewer nodes", "removing ", "next step")]
     assert positions == sorted(positions)
 
 

@@ -18,5 +18,5 @@ def test_check_does_not_doubt_the_failure_that_it_states():
 
 
 def test_gate_does_not_call_a_pod_with_a_node_unscheduled():
-    text = screen("rollout-waits-for-its-disk", "gate -f release.yaml -c before.json")
-    assert "not met: every rollout completes" in text
+    text = screen("rollout-waits-for-its-disk", "gate -f release.yaml -c before.json --max-utilization cpu=100%")
+    assert 'failed the check "every rollout completes"' in text

@@ -108,8 +108,7 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
     target = Reference("ResourceQuota", quota.namespace, quota.name)
     operations = tuple(add_op(value, "spec", "hard", name) for name, value in new_limits.items())
     limits_text = " and ".join(
-        f"{name} from {format_quantity(name, old_limits.get(name, 0))} to {format_quantity(name, value)}"
-        for name, value in new_limits.items()
+        f"{name} from {_span(name, old_limits.get(name, 0), value)}" for name, value in new_limits.items()
     )
     is_doubled = any(
         parse_quantity(value).nano > 2 * parse_quantity(old_limits.get(name, 0)).nano
@@ -274,3 +273,10 @@ def workloads_with_uncreated_pods(failures: Failures) -> Iterator[tuple[Workload
         workload = failures.results[0].api_state.ownership.workload(key)
         if isinstance(workload, WORKLOAD_TYPES) and embedded_template_path(workload) is None:
             yield key, pod, workload
+
+
+def _span(name: str, old: Quantity | str | float, new: Quantity | str | float) -> str:
+    """Word a rise. After millicores, whole cores get their unit, since `400m to 3` looks like a cut."""
+    old_text, new_text = format_quantity(name, old), format_quantity(name, new)
+    needs_unit = name.endswith("cpu") and old_text.endswith("m") and not new_text.endswith("m")
+    return f"{old_text} to {new_text}{' cpu' * needs_unit}"

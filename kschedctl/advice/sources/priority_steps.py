@@ -59,6 +59,6 @@ def _proposals(key: WorkloadKey, state: ApiState) -> Iterator[Proposal]:
         )
     yield Proposal(
         f"Set priorityClassName back to {old_name}" if old_name else "Remove priorityClassName",
-        "That undoes a change that may be intended.",
+        "That restores the earlier state, which you may not want.",
         [ProposedPatch.of(key, add_op(old_name, *_CLASS_FIELD) if old_name else remove_op(*_CLASS_FIELD))],
     )

@@ -255,8 +255,8 @@ def _default_consequence(step: ChangeStep) -> str:
         return step.kind.consequence
     is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
-        doubt = "" if is_typo else "First find out why the nodes changed. "
         noun = "taint" if field.path.startswith("/spec/taints") else "label" if "/labels" in field.path else "setting"
+        doubt = "" if is_typo else f"Before you do, find out why the {noun} changed. "
         return f"{doubt}Also correct the {noun} in the node pool's configuration."
     if step.kind is FixKind.REVERT and field.owner not in step.workloads and not is_typo:
         return "other workloads may rely on that change, so first find out why it was made"

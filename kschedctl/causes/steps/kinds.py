@@ -224,7 +224,13 @@ class FixKind(StrEnum):
     NEW_VOLUME = ("new-volume", 4, Risk.TRADE_OFF, "The volume starts empty, and needs a disk on that node.")
     NEW_CLASS = ("new-class", 4, Risk.SAFE, "It needs a provisioner.", Trait.ASSUMED)
     DEVICES = ("devices", 4, Risk.DISRUPTIVE, "The pod gets fewer or different devices.")
-    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "That undoes a change that may be intended.", Trait.UNDOES)
+    UNDO = (
+        "undo",
+        4.5,
+        Risk.TRADE_OFF,
+        "That restores the earlier state, which you may not want.",
+        Trait.UNDOES,
+    )
     SCALE_DOWN = (
         "scale-down",
         5,

@@ -84,8 +84,8 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
         yield UNKNOWN_VERSION.finding(f"Kubernetes {scheduler_version.asked} is not supported", evidence=evidence)
     elif kubelet_version and not DEFAULT.matches_cluster_version(scheduler_version):
         yield VERSION_ASSUMED.finding(
-            f"the input has no version; assuming {kubelet_version}, the version of the "
-            "newest kubelet (see --kubernetes-version)",
+            f"this assumes Kubernetes {kubelet_version}, the version of the newest kubelet",
+            evidence=["The input has no version of the control plane. To set it, use --kubernetes-version."],
             weight=Weight.NOTE,
         )
 

@@ -365,6 +365,14 @@ class ClusterRisks:
         found = () if self._diagnoser.refusals else self._found
         return [risk for risk in found if risk.kind is kind and risk.workload in keys]
 
+    def is_evicted(self, risk: FoundRisk) -> bool:
+        """Return whether some drain of a risk is not held up by the workload, and leaves it short of pods."""
+        if risk.kind is not DisruptionKind.DRAIN or risk.impacts[0].running >= self.desired(risk.workload):
+            return False
+        if risk.blocked.stage is Stage.EVICT or risk.blocked.cause.code == BlockCode.RETURNS_TO_NODE:
+            return False
+        return any((impact.disruption, risk.workload) not in self._diagnoser.held_by_pdb for impact in risk.impacts)
+
     def _is_expected(self, impact: RiskImpact[BlockedWorkload]) -> bool:
         if (
             impact.obstacle

@@ -66,12 +66,14 @@ def document(report: Capacity, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         screen_blocks=list(_screen_blocks(report)),
     )
-    return with_diagnostic(report_document, capacity_subject(report), capacity_answer(report), context)
+    answer = capacity_answer(report)
+    return with_diagnostic(report_document, capacity_subject(report, answer), answer, context)
 
 
 def _screen_blocks(report: Capacity) -> Iterator[Block]:
     if report.sets and report.nodes:
-        yield _nodes_table(report)
+        has_why_not_table = any(entry.facts and entry.facts.nodes for entry in report.blocked_workloads[:1])
+        yield _nodes_table(report, with_limits=not (has_why_not_table and report.verdict == "no"))
     elif report.reasons:
         yield filter_table("why no more fit", rejecting_nodes(report.reasons))
 
@@ -135,10 +137,10 @@ def _cited_nodes(report: Capacity) -> list[str]:
     ]
 
 
-def _nodes_table(report: Capacity) -> Table:
+def _nodes_table(report: Capacity, *, with_limits: bool = True) -> Table:
     """Tabulate the nodes. Brief formats omit those on which nothing fits, unless the cause cites one."""
     shown = {node.name for node in report.nodes if node.total}
-    if shown and shown.isdisjoint(cited := _cited_nodes(report)):
+    if with_limits and shown and shown.isdisjoint(cited := _cited_nodes(report)):
         shown.update(cited[:1])
     nodes_with_capacity = len(shown) or len(report.nodes)
     if nodes_with_capacity + 1 == len(report.nodes):  # the count of the rest would take the same row
@@ -155,7 +157,9 @@ def _nodes_table(report: Capacity) -> Table:
     else:
         table.add(Column("pods" if has_many_workloads else "fits", CellKind.NUMBER), lambda node: node.total)
     table.add(
-        Column("limited by"), lambda node: "; ".join(node.limits), when=any(node.limits for node in report.nodes)
+        Column("then limited by" if report.sets else "limited by"),
+        lambda node: "; ".join(node.limits),
+        when=with_limits and any(node.limits for node in report.nodes),
     )
     row_limits = {
         OutputMedium.TABLE: min(_MAX_ROWS, nodes_with_capacity),

@@ -26,6 +26,11 @@ def verdict(report: Capacity) -> str:
     return f"{'' if report.limit is None else 'At least '}{text} {_location_text(report)}"
 
 
+def after_those(report: Capacity) -> str:
+    """Open a clause about the cluster with the pods that fit in it."""
+    return "after that one" if report.sets == 1 else f"after those {report.sets}"
+
+
 def _location_text(report: Capacity) -> str:
     if report.blocked_by is not None and report.blocked_by.kind in ("ClusterQueue", "LocalQueue"):
         return f"in {report.blocked_by.kind} {report.blocked_by.name}"

@@ -26,13 +26,31 @@ def capacity_answer(report: Capacity) -> Answer:
         instruction = f"Add {plural(report.target.nodes, 'node')} {join_names(report.target.shapes)}"
         fixes = [fix.reworded(instruction) if fix.steps else fix for fix in report.fixes]
     answer = Answer.of(report, fixes or report.fixes)
-    if answer.blocked or answer.simulated != "no" or not report.blocking or report.is_refusal_reported:
-        return answer
-    entry = stored_entry(report.blocking, "schedule", None, [_limit_text(report)])
-    return replace(answer, blocked=[entry])
+    blocked = answer.blocked
+    if not blocked and answer.simulated == "no" and report.blocking and not report.is_refusal_reported:
+        blocked = [stored_entry(report.blocking, "schedule", None, [_limit_text(report)])]
+    return replace(answer, blocked=[_after_the_count(report, entry) for entry in blocked])
 
 
-def capacity_subject(report: Capacity) -> ScreenSubject:
+def _is_counted(report: Capacity, entry: Blocked) -> bool:
+    return any(named_workload(pod.source) == entry.workload for pod in report.pods)
+
+
+def _follows_count(report: Capacity, entry: Blocked) -> bool:
+    """Return whether a cause continues the sentence on how many fit."""
+    return _is_counted(report, entry) and bool(entry.cause.reason) and not entry.cause.names_workload
+
+
+def _after_the_count(report: Capacity, entry: Blocked) -> Blocked:
+    """Keep the figures of a cause from being taken for today's."""
+    if not (report.sets and report.simulated_answer() == "no" and _follows_count(report, entry)):
+        return entry
+    need, link, lack = entry.cause.reason.rpartition(", but ")
+    reason = f"{need}{link}{sentences.after_those(report)}, {lack}"
+    return replace(entry, cause=replace(entry.cause, reason=reason))
+
+
+def capacity_subject(report: Capacity, answer: Answer) -> ScreenSubject:
     """Return the question and the count."""
     result = sentences.verdict(report)
     falls_short = report.simulated_answer() == "no"
@@ -40,7 +58,7 @@ def capacity_subject(report: Capacity) -> ScreenSubject:
     warnings = list(sentences.assumptions(report))
     if target and target.missing and target.shapes and not (target.nodes and report.fixes):
         warnings.insert(0, as_sentence(sentences.target_text(target)))
-    if falls_short and report.sets:
+    if falls_short and report.sets and not any(_follows_count(report, entry) for entry in answer.blocked[:1]):
         warnings.insert(0, f"The figures include the {report.sets} that would fit.")
     steps = []
     if target and target.missing and not (target.shapes or report.blocked_by or report.fixes):
@@ -50,8 +68,7 @@ def capacity_subject(report: Capacity) -> ScreenSubject:
         ]
 
     def state(entry: Blocked) -> str:
-        is_counted = any(named_workload(pod.source) == entry.workload for pod in report.pods)
-        return result if falls_short and is_counted else predicted_state(entry)
+        return result if falls_short and _is_counted(report, entry) else predicted_state(entry)
 
     subject = ScreenSubject(
         result=result,
@@ -74,11 +91,12 @@ def _success_evidence(report: Capacity) -> Iterator[str]:
     if report.target:
         yield as_sentence(sentences.target_text(report.target))
     if report.message:
-        yield as_sentence(f"the next pod does not fit: {_limit_text(report)}")
+        lead = f"{sentences.after_those(report)}, the" if report.sets else "the"
+        yield as_sentence(f"{lead} next pod does not fit: {_limit_text(report)}")
 
 
 def _limit_text(report: Capacity) -> str:
     """Say what stops the next pod."""
     if cause := report.cause or cause_of_reasons(report.reasons):
         return cause.lines()[0]
-    return report.message + (", counting the pods that fit" if report.sets and report.blocked_by_quota else "")
+    return report.message

@@ -64,7 +64,8 @@ def _screen_blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
         yield overview.risk_table(report, rows) if len({row.cause for row in rows}) > 1 else _disruption_table(report)
     if rows:
         return
-    yield from _uncounted_blocks(report, with_expected=not report.down_by_design)  # the headline counts those
+    uncounted = _uncounted_rows(report, with_expected=not report.down_by_design)  # the headline counts those
+    yield FactList.from_pairs([("checked", sentences.checked_events_text(report)), *uncounted])
     if report.pools:
         yield _pool_table(report)
 
@@ -72,7 +73,7 @@ def _screen_blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
 def _blocks(report: Check, rows: Sequence[RiskRow]) -> Iterator[Block]:
     if is_one_problem(report):
         yield overview.risk_table(report, rows)
-    yield from _uncounted_blocks(report)
+    yield FactList.from_pairs(_uncounted_rows(report))
     yield FactList.from_pairs([("assumes", sentences.fail_mode_text(report.fail_mode))])
     yield from _matrix_blocks(report)
     if report.pools:
@@ -97,16 +98,14 @@ def _is_plain_restart(risk: WorkloadRisk) -> bool:
     return risk.expected and risk.effect is RiskEffect.INTERRUPTED
 
 
-def _uncounted_blocks(report: Check, *, with_expected: bool = True) -> Iterator[Block]:
+def _uncounted_rows(report: Check, *, with_expected: bool = True) -> Iterator[tuple[str, str]]:
     """Yield the risks that do not count, and the disruptions that were not tried."""
     shown = (risk for risk in report.risks if with_expected or not risk.expected)
     closed = grouped((risk for risk in shown if not risk.is_open), sentences.status)
-    yield FactList.from_pairs((sentences.status(risks[0]), sentences.uncounted_risks_text(risks)) for risks in closed)
+    yield from ((sentences.status(risks[0]), sentences.uncounted_risks_text(risks)) for risks in closed)
     if kind_labels := [sentences.DISRUPTION_LABELS[kind] for kind in DisruptionKind if kind not in report.events]:
         unit = "zone" if DisruptionKind.NODE_LOSS in report.events else "node"
-        yield FactList.from_pairs(
-            [("not checked", f"{format_names(kind_labels)}, as the cluster has no second {unit}")]
-        )
+        yield "not checked", f"{format_names(kind_labels)}, as the cluster has no second {unit}"
 
 
 def _matrix_blocks(report: Check) -> Iterator[Block]:

@@ -68,11 +68,19 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     lacks: Annotated[str, doc("The scarce resource, or `capacity`, if the pods would fit on emptier nodes.")] = ""
     pool: Annotated[str, doc("The pool of the lost or drained nodes, if it `lacks` something.")] = ""
     pools: Annotated[list[str], doc("The pools whose pods compete for what it `lacks`, as in `shortages`.")] = []
+    is_evicted: Annotated[bool, doc("Whether a drain evicts its pods, and the replacements are blocked.")] = False
 
     @property
     def title(self) -> str:
         """The workload's name in reports."""
         return workload_title(self.workload)
+
+    @property
+    def visible_effect(self) -> RiskEffect:
+        """What users would see. All harm from a drain ranks as blocked maintenance, even if the drain finishes."""
+        if not self.is_evicted:
+            return self.effect
+        return RiskEffect.DEGRADED if self.running else RiskEffect.DOWN
 
     def fails(self, fail_on: RiskEffect) -> bool:
         """Return whether it makes the verdict no."""

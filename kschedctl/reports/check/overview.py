@@ -51,7 +51,8 @@ def _at_least(report: Check, risks: Sequence[WorkloadRisk]) -> str:
 def _by_effect(rows: Sequence[RiskRow]) -> list[list[WorkloadRisk]]:
     """Group the risks, with the effects that lead a row before the others."""
     risks = [*(row.first for row in rows), *(risk for row in rows for risk in row.risks[1:])]
-    return grouped(sorted(risks, key=lambda risk: risk.event is not DisruptionKind.NOW), sentences.effect_label)
+    risks.sort(key=lambda risk: risk.event is not DisruptionKind.NOW)
+    return grouped(risks, lambda risk: (risk.effect, sentences.effect_label(risk)))
 
 
 def _first_subject(report: Check, risks: Sequence[WorkloadRisk]) -> str:
@@ -66,7 +67,7 @@ def _first_subject(report: Check, risks: Sequence[WorkloadRisk]) -> str:
 
 def _occasion(risks: Sequence[WorkloadRisk]) -> str:
     """Name the events of some risks, unless their effect implies them."""
-    if risks[0].effect in (RiskEffect.STUCK, RiskEffect.BLOCKS_MAINTENANCE):
+    if risks[0].visible_effect in (RiskEffect.STUCK, RiskEffect.BLOCKS_MAINTENANCE):
         return ""
     events = {risk.event for risk in sentences.worst_by_workload(risks)}
     labels = [label for event, label in sentences.DISRUPTION_LABELS.items() if event in events - {DisruptionKind.NOW}]

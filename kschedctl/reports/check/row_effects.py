@@ -25,7 +25,7 @@ _VERBS: Final = {
     RiskEffect.DOWN: ("stays down", "stay down"),
     RiskEffect.INTERRUPTED: ("stops for a while", "stop for a while"),
     RiskEffect.DEGRADED: ("lacks pods", "lack pods"),
-    RiskEffect.BLOCKS_MAINTENANCE: ("blocks it", "block it"),
+    RiskEffect.BLOCKS_MAINTENANCE: ("blocks the drain", "block the drain"),
 }
 """For one workload, and for several."""
 
@@ -46,7 +46,7 @@ def named_victims(report: Check, row: RiskRow) -> list[list[WorkloadRisk]]:
 
     A report on one namespace names them all, because the pending pods include those of other namespaces.
     """
-    by_effect = grouped(row.risks, lambda risk: (risk.effect, risk.likelihood))
+    by_effect = grouped(row.risks, lambda risk: (risk.visible_effect, risk.likelihood))
     has_namespaces = len({entry.workload.namespace for entry in report.workloads}) > 1
     if not (has_namespaces and row.risks[1:] and report.shortage_of(row.first)):
         return by_effect
@@ -73,12 +73,13 @@ def _names(risks: Sequence[WorkloadRisk], min_names: int) -> str:
 
 def _predicate(risks: Sequence[WorkloadRisk]) -> str:
     first = risks[0]
-    for_one, for_several = _VERBS[first.effect]
+    effect = first.visible_effect
+    for_one, for_several = _VERBS[effect]
     if first.event is not DisruptionKind.DRAIN and not any(risk.desired for risk in risks):
         for_one, for_several = "fails to start", "fail to start"
-    elif first.effect is RiskEffect.DEGRADED and all(risk.running >= risk.desired for risk in risks):
+    elif effect is RiskEffect.DEGRADED and all(risk.running >= risk.desired for risk in risks):
         for_one, for_several = "gets stuck", "get stuck"
-    elif first.effect is RiskEffect.DEGRADED and first.likelihood == "certain":
+    elif effect is RiskEffect.DEGRADED and first.likelihood == "certain":
         for_one = f"runs {first.running} of {first.desired}"
     if first.likelihood == "possible":
         return f"may {for_several}"

@@ -69,6 +69,7 @@ _SHORT_CAUSES: Final[Mapping[str, str]] = {
 }
 _SHORT_CAUSE_WIDTH: Final = 60
 _MAX_NAMED_POOLS: Final = 2
+_MAX_TARGETS_WIDTH: Final = 20
 _LONG_NAME: Final = re.compile(r"(\S{16})\S{16,}")
 """Such a name fills a short cause by itself, so the name is cut and the cause gets more rows."""
 _WOULD: Final = {"certain": "would", "likely": "would probably", "possible": "may"}
@@ -103,6 +104,11 @@ def passing_total(report: Check) -> str:
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
 
 
+def checked_events_text(report: Check) -> str:
+    """Name the events that the workloads would come back from."""
+    return ", ".join(DISRUPTION_LABELS[event] for event in report.events if event is not DisruptionKind.NOW)
+
+
 def scale_up_sentence(report: Check) -> str:
     """Say which results count on an autoscaler. Empty if none does."""
     scale_ups = [scale_up for scale_up in report.scale_ups if scale_up.event is not DisruptionKind.NOW]
@@ -134,7 +140,7 @@ def predicate(risk: WorkloadRisk, count: int) -> str:
     """Say what happens to `count` workloads that have the effect and the likelihood of a risk."""
     if risk.effect is RiskEffect.STUCK:
         return "is stuck now" if count == 1 else "are stuck now"
-    return f"{_WOULD[risk.likelihood]} {_PREDICATES[risk.effect]}"
+    return f"{_WOULD[risk.likelihood]} {_PREDICATES[risk.visible_effect]}"
 
 
 def condition(risk: WorkloadRisk) -> str:
@@ -153,7 +159,11 @@ def condition(risk: WorkloadRisk) -> str:
         case DisruptionKind.ROLLOUT:
             return f"in its next {'run' if risk.workload.kind == 'CronJob' or not risk.desired else 'rollout'}"
     unit = "zone" if risk.event is DisruptionKind.ZONE_LOSS else "node"
-    subject = f"any of {len(risk.targets)} {unit}s" if risk.targets[1:] else f"{unit} {names}"
+    subject = f"{unit} {names}"
+    if risk.targets[2:]:
+        subject = f"any of {len(risk.targets)} {unit}s"
+    elif risk.targets[1:] and len(names) > _MAX_TARGETS_WIDTH:
+        subject = f"either of 2 {unit}s"
     return f"if {subject} is {'drained' if risk.event is DisruptionKind.DRAIN else 'lost'}"
 
 
@@ -165,7 +175,7 @@ def risk_state(risk: WorkloadRisk) -> str:
     is_short = risk.running < risk.desired
     if risk.event is DisruptionKind.NOW:
         return f"{name} has {pods} running" if is_short else f"{name} is stuck"
-    if risk.effect is RiskEffect.BLOCKS_MAINTENANCE and risk.event is DisruptionKind.DRAIN:
+    if risk.visible_effect is RiskEffect.BLOCKS_MAINTENANCE and risk.event is DisruptionKind.DRAIN:
         return f"{name} {would} block a drain of {nodes_phrase(risk.targets)}"
     if risk.effect is RiskEffect.INTERRUPTED:
         effect = "be down for a while"
@@ -207,8 +217,8 @@ def requested_resource(setting_paths: Iterable[str]) -> str:
 def effect_label(risk: WorkloadRisk) -> str:
     """Name an effect, and say if timing can avoid it."""
     if risk.likelihood == "possible":
-        return _POSSIBLE_LABELS[risk.effect]
-    return f"{'likely ' * (risk.likelihood == 'likely')}{EFFECT_LABELS[risk.effect]}"
+        return _POSSIBLE_LABELS[risk.visible_effect]
+    return f"{'likely ' * (risk.likelihood == 'likely')}{EFFECT_LABELS[risk.visible_effect]}"
 
 
 def _shortage_text(risk: WorkloadRisk, shortage: CapacityShortage | None, *, is_lower_bound: bool) -> str:
@@ -275,8 +285,11 @@ def _expected_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     """Count the workloads instead of naming them, because most clusters have many single replicas."""
     workloads = {risk.workload for risk in risks}
     down_workloads = {risk.workload for risk in risks if risk.effect is RiskEffect.DOWN}
-    text = f"disruption of {plural(len(workloads), 'workload')} (single pod, or pods that cannot move)"
-    return f"{text}, of which {len(down_workloads)} would stay down" if down_workloads else text
+    count = plural(len(workloads), "workload")
+    if all(risk.effect is RiskEffect.INTERRUPTED and risk.desired == 1 for risk in risks):
+        return f"{count} with a single pod would be down until that pod is replaced"
+    text = f"{count} would lose pods, because of a single replica or pods that cannot move"
+    return f"{text}; {len(down_workloads)} would stay down" if down_workloads else text
 
 
 def pool_name(pool: PoolReserve) -> str:

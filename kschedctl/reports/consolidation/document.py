@@ -110,7 +110,7 @@ def _removals_table(report: Consolidation) -> Table:
     table.add(Column("waves", CellKind.NUMBER), lambda node: node.waves)
     table.add(
         Column("to", CellKind.NAMES),
-        lambda node: NodeNames([(name, f":{count}") for name, count in node.destinations.items()]),
+        lambda node: NodeNames.from_counts(node.destinations),
     )
     return Table(table.columns, table.rows, row_noun="node")
 

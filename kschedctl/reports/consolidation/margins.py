@@ -46,7 +46,7 @@ def minimum_sentence(report: Consolidation, minimum: BareMinimum) -> str:
                 risk += f", and the loss of zone {loss.name} leaves {_pending_text(loss)}"
     if report.priced and minimum.cost is not None:
         removal += f", saving {about}{format_price(report.cost - minimum.cost)} per hour"
-    return f"The bare minimum would remove {removal}, but then {risk}."
+    return f"Shrinking to the bare minimum would remove {removal}, but then {risk}."
 
 
 def _losses_clause(plan: Consolidation, losses: Sequence[LostTolerance]) -> str:

@@ -92,7 +92,7 @@ def _limit_text(plan: Consolidation, groups: Sequence[StayingNodes], *, is_brief
         scope = f"{plural(sizes[protection], 'node')}: " if ranked[1:] else ""
         shown.append(scope + protection)
     omitted = len(ranked) - len(shown)
-    return "; ".join(shown) + (f" (+{plural(omitted, 'reason')})" if omitted else "")
+    return "; ".join(shown) + (f" (and {plural(omitted, 'more reason')})" if omitted else "")
 
 
 def _node_count(groups: Sequence[StayingNodes]) -> int:

@@ -29,7 +29,7 @@ def removal_sentence(plan: Consolidation) -> str:
         nodes = join_with_remainder([node.name for node in sample], len(plan.nodes))
     evictions = f" in {plan.moves} evictions" if plan.moves > plan.moved else ""
     pods = plural(plan.moved, "pod") if plan.moved else "no pod"
-    return f"The plan removes {nodes}, which moves {pods}{evictions}.{_emptied_zones_sentence(plan)}"
+    return f"Removing {nodes} moves {pods}{evictions}.{_emptied_zones_sentence(plan)}"
 
 
 def _emptied_zones_sentence(plan: Consolidation) -> str:

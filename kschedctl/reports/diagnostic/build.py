@@ -163,7 +163,7 @@ def _yes(
     else:
         diagnostic = replace(diagnostic, evidence=[*statement.evidence, *subject.evidence])
     conjunction = "and" if ", but " in subject.result else "but"
-    link = ". The real outcome is uncertain: " if main_caveat.is_open else f", {conjunction} "
+    link = f", {conjunction} {'the real outcome is uncertain: ' if main_caveat.is_open else ''}"
     return replace(headline, text=f"{subject.result}{link}{statement.text}", is_qualified=True), replace(
         diagnostic,
         steps=[*diagnostic.steps, *_untested_steps(main_caveat, statement, answer)],

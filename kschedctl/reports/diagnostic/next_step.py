@@ -99,9 +99,9 @@ def proof_limits(fix: FixReport) -> Iterator[str]:
 
 def _assumptions(fix: FixReport) -> Iterator[str]:
     if assumptions := [assumption for kind, assumption in _ASSUMPTIONS.items() if kind in fix.kinds]:
-        yield f"The simulation assumes that {assumptions[0]}."
+        yield f"Not tested: whether {assumptions[0]}."
     else:
-        yield "The simulation assumes that the new pods start."
+        yield "Not tested: whether the pods start after this change."
 
 
 def _assumes_repair(fix: FixReport) -> bool:

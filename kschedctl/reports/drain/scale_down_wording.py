@@ -12,11 +12,13 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.reports.blocked import short_title
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
-from kschedctl.reports.layout.diagnostic import NextStep
+from kschedctl.reports.layout.diagnostic import NextStep, StepAction
+from kschedctl.reports.wording.sentences import join_names
 from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
 _MAX_COMMANDS: Final = 3
+_IGNORE_PREFERENCES: Final = "Otherwise, set Karpenter's PREFERENCE_POLICY=Ignore, which holds for all pods."
 _NODE_POOL: Final = "nodepool.karpenter.sh"
 _LIMIT_CODES: Final = ("utilization", "minimum-size")
 _NODE_POOL_CODES: Final = ("disabled", "node-pool-budget")
@@ -55,8 +57,8 @@ _STEPS: Final = {
     "local-storage": f'Give {{owner}} the pod annotation {SAFE_LOCAL_VOLUMES}: "{{value}}", if that data may be lost',
     "pdb": "Make PDB {subject} allow a disruption, with more ready replicas or a looser limit",
     "several-pdbs": "Let only one PDB select the pods of {owner}",
-    _ANTI_AFFINITY: "Replace the anti-affinity of {owner} with a topology spread constraint over zones, "
-    "if its replicas may share a node",
+    _ANTI_AFFINITY: "If replicas may share a node, replace the anti-affinity of {owner} with a topology spread "
+    "constraint (topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway)",
 }
 """By the blocker's code, or by the pod's field that pins it."""
 _TEMPLATE_STEPS: Final = ("pod-annotation", "local-storage", _ANTI_AFFINITY)
@@ -64,16 +66,23 @@ _TEMPLATE_STEPS: Final = ("pod-annotation", "local-storage", _ANTI_AFFINITY)
 
 def reason_text(blocker: ScaleDownReason) -> str:
     """Return the clause that follows "keeps n3 because"."""
+    if _is_preference(blocker):
+        preference = blocker.subject.partition(" on ")[0] or "preferences"
+        text = f"it treats the {preference} of {join_names(_owners(blocker), 2)} as required"
+        return f"{text}, {blocker.condition}" if blocker.condition else text
     template = _REASONS.get(blocker.code)
-    if blocker.code in _FITLESS_CODES and blocker.next_step:  # The pod would fit, and only the autoscaler denies it.
-        template = "it treats a preference of {owner} as a rule{cause}"
     if template is None or ("{owner}" in template and not blocker.pods):
         return blocker.message
     first, *others = _owners(blocker)
     text = _filled(template, blocker, first)
-    if others and "{owner}" in template:
-        text += f" (also {format_names(others, 1)})"
-    return f"{text} ({blocker.condition})" if blocker.condition else text
+    if blocker.condition:
+        text += f", {blocker.condition}"
+    return f"{text}; the same goes for {format_names(others, 1)}" if others and "{owner}" in template else text
+
+
+def _is_preference(blocker: ScaleDownReason) -> bool:
+    """Return whether the pods would fit on other nodes, and only the autoscaler denies it."""
+    return blocker.code in _FITLESS_CODES and bool(blocker.next_step and blocker.pods)
 
 
 def is_setting(blocker: ScaleDownReason) -> bool:
@@ -91,7 +100,8 @@ def scale_down_step(blocker: ScaleDownReason, report: ScaleDownReport) -> NextSt
         return NextStep.untested(blocker.next_step) if blocker.next_step else None
     commands = map(shlex.join, _commands(blocker, report))
     instruction = _filled(_STEPS[_step_key(blocker)], blocker, format_names(_owners(blocker)))
-    return NextStep.untested(instruction, *commands)
+    other_way = [_IGNORE_PREFERENCES] if _is_preference(blocker) else []
+    return NextStep([StepAction(instruction, other_way, list(commands))])
 
 
 def limit_steps(report: ScaleDownReport | None) -> list[NextStep]:

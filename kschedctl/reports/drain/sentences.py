@@ -13,6 +13,7 @@ from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.grouping import grouped
+from kschedctl.reports.layout.table import NodeNames
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.wording.sentences import join_names
@@ -144,6 +145,4 @@ def destination_text(pod: DrainedPod, other_scheduler_pod_names: Collection[str]
 
 def _with_counts(nodes: Iterable[str]) -> list[tuple[str, str]]:
     """Pair each node with its count, unless that is 1 or the node has all the pods."""
-    pod_counts = Counter(nodes)
-    is_split = len(pod_counts) > 1
-    return [(node, f" ({count})" if is_split and count > 1 else "") for node, count in sorted(pod_counts.items())]
+    return list(NodeNames.from_counts(Counter(sorted(nodes))).entries)

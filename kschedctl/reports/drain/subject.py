@@ -97,7 +97,8 @@ def _state(report: Drain, entry: Blocked) -> str:
 def _evidence(report: Drain) -> Iterator[str]:
     if report.possible and report.verdict != "no" and not report.upgrade:
         count = len(report.evicted)
-        evicted = f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} evicted in {plural(report.waves, 'wave')}."
+        timing = f" in {report.waves} waves" if report.waves > 1 else " at the same time" if count > 1 else ""
+        evicted = f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} evicted{timing}."
         yield evicted if count else "There are no pods to evict."
 
 

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.reports.gate import sentences
 from kschedctl.reports.gate.charts import build_charts
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
-from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.gate.subject import with_gate_diagnostic
 from kschedctl.reports.layout.document import (
     Block,
@@ -82,7 +82,7 @@ def _screen_blocks(report: Gate, context: DocumentContext) -> Iterator[Block]:
     if scenarios[1:]:
         yield _results_table(scenarios)
     elif report.verdict == "no" and scenarios[0].findings:  # below a blocker alone, check marks would read as a pass
-        yield _marked_expectations(scenarios[0])
+        yield from () if _is_stated_by_headline(scenarios[0]) else [_marked_expectations(scenarios[0])]
     allowed = context.allowed_caveats
     is_withheld = allowed is not None and any(
         caveat.is_open and caveat.code not in allowed for caveat in report.all_caveats()
@@ -107,21 +107,38 @@ def _met_expectations(scenario: ScenarioResult, *, lists_defaults: bool) -> Chec
     expectations = scenario.expectations
     if scenario.is_default and not lists_defaults:
         expectations = [item for item in expectations if item.rule in _RULES_OF_OPTIONS]
-    items = [
-        CheckItem(True, sentences.met_expectation_text(item), [])
-        for item in expectations
-        if item.relative_title or not item.excused
-    ]
+    expectations = [item for item in expectations if item.relative_title or not item.excused]
+    items = list(map(_met_item, expectations))
+    outcome = sentences.outcome_text(scenario)
+    if expectations and _repeats_outcome(expectations[0], scenario):
+        items[0], outcome = CheckItem(True, lower_first(outcome), []), ""
     headline = Headline(sentences.tone(scenario), "" if scenario.is_default else scenario.name)
-    return Checklist(headline, scenario.description, sentences.outcome_text(scenario), items)
+    return Checklist(headline, scenario.description, outcome, items)
+
+
+def _met_item(expectation: Expectation) -> CheckItem:
+    return CheckItem(True, sentences.plain_title(sentences.met_expectation_text(expectation)), [])
+
+
+def _repeats_outcome(expectation: Expectation, scenario: ScenarioResult) -> bool:
+    """Return whether an expectation only says that the pods which the outcome counts are scheduled."""
+    simulation = scenario.simulation_of_change
+    is_clean = simulation is not None and simulation.fits and not (simulation.left or simulation.lost)
+    return is_clean and scenario.is_default and expectation.rule == "schedulable" and not expectation.relative_title
+
+
+def _is_stated_by_headline(scenario: ScenarioResult) -> bool:
+    """Return whether a single expectation fails, and the user has asked for none."""
+    has_options = any(item.rule in _RULES_OF_OPTIONS for item in scenario.expectations)
+    return scenario.is_default and not has_options and sum(not item.passed for item in scenario.expectations) == 1
 
 
 def _marked_expectations(scenario: ScenarioResult) -> Checklist:
     """List what was checked, the unmet first."""
     unmet = (sentences.unmet_title(item, scenario.simulation) for item in scenario.expectations if not item.passed)
-    items = [CheckItem(False, f"not met: {title}", []) for title in unmet]
+    items = [CheckItem(False, f'failed the check "{sentences.plain_title(title)}"', []) for title in unmet]
     met = (item for item in scenario.expectations if item.passed and (item.relative_title or not item.excused))
-    items += (CheckItem(True, sentences.met_expectation_text(item), []) for item in met)
+    items += map(_met_item, met)
     return Checklist(Headline(Tone.NO, ""), "", "", items)
 
 

@@ -27,6 +27,14 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 NO_EFFECT: Final = "This change does not affect scheduling"
 
 NOT_CHECKED = "not checked"
+_PLAIN_PHRASES: Final = {
+    " (Node objects deleted)": ", if lost nodes leave the cluster",
+    " (nodes unreachable)": ", if lost nodes stay NotReady",
+    "the manifests have no unknown fields that affect scheduling, and no unsupported API versions": (
+        "the manifests use supported API versions and known scheduling fields"
+    ),
+}
+"""For the default view. The titles themselves name JUnit test cases, so they never change."""
 
 
 def tone(scenario: ScenarioResult) -> Tone:
@@ -36,6 +44,13 @@ def tone(scenario: ScenarioResult) -> Tone:
     if not scenario.passed:
         return Tone.NO
     return Tone.MIXED if any(caveat.is_open for caveat in scenario.caveats) else Tone.YES
+
+
+def plain_title(title: str) -> str:
+    """Reword the title of an expectation for the default view."""
+    for phrase, plain_phrase in _PLAIN_PHRASES.items():
+        title = title.replace(phrase, plain_phrase)
+    return title
 
 
 def unmet_title(expectation: Expectation, simulation: Simulation | None) -> str:

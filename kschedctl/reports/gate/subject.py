@@ -65,6 +65,8 @@ def with_gate_diagnostic(
         answer = replace(answer, caveats=[caveat for caveat in answer.caveats if caveat != doubt])
     if clusters and all(cluster.scale_up == clusters[0].scale_up for cluster in clusters):
         subject = with_new_nodes_subject(subject, clusters[0])
+    if report.passed and (margins := sentences.lost_margins_text(scenarios)):
+        subject = replace(subject, result=f"{subject.result}, but the cluster loses {margins}")
     notes = (note for scenario in scenarios for note in _notes(scenario))
     deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
     document = with_diagnostic(document, subject, answer, context)
@@ -78,10 +80,6 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     """Word the result. The `scenarios` that fail come first."""
     first = scenarios[0]
     is_release = len(scenarios) == 1 and first.is_default and not first.unchanged
-    margins = sentences.lost_margins_text(scenarios)
-    result = sentences.verdict(report)
-    if margins and report.passed:
-        result += f", but the cluster loses {margins}"
     has_direct_lead = not first.blockers and leads_without_workload(first)
     leading = [] if first.blockers or has_direct_lead else failing_workloads(first)[:1]
     warnings = [text for entry in leading for text in disruption_sentences(first, entry)]
@@ -91,14 +89,14 @@ def _subject(report: Gate, scenarios: Sequence[ScenarioResult], *, in_repository
     warnings += (as_sentence(error.text) for error in _failures(errors, in_repository=in_repository))
     stated = [scenario for scenario in scenarios if scenario not in errors]
     return ScreenSubject(
-        result=result,
+        result=sentences.verdict(report),
         question="whether the release fits" if is_release else "whether the gate passes",
         failure="The release fails" if is_release else "The gate fails",
         context="even without this change" if is_unrelated_to_change(first) else "",
         state=partial(_state, scenarios),
         warnings=list(dict.fromkeys(warnings)),
         autoscale_hint=_autoscale_hint(scenarios),
-        is_qualified=bool(margins),
+        is_qualified=bool(sentences.lost_margins_text(scenarios)),
         steps=[*_surge_steps(first), *_other_ways_to_drain(first)],
         failures=list(_failures(stated, in_repository=in_repository)),
         leads_with_failure=has_direct_lead,

@@ -327,7 +327,6 @@ class ReportDocument(Struct, frozen=True):
         diagnostic: The evidence, next steps and doubts that follow the verdict.
         screen_blocks: The command's own tables, which the default terminal view shows in place of `blocks`.
         prefers_tables: Whether those tables are the answer, so that a full screen only counts the further findings.
-        ends_with_notes: Whether the default terminal view has the notes below those tables.
         is_tall: Whether even a plain yes may take more than one screen, so that it can name every node.
         fact_count: How many of the first `blocks` are the facts behind the headline.
         is_index: Whether its table has the result of each document that follows, so that a page folds those.
@@ -353,7 +352,6 @@ class ReportDocument(Struct, frozen=True):
     fact_count: int = 0
     is_index: bool = False
     is_tall: bool = False
-    ends_with_notes: bool = False
     title: str = ""
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Generic, TypeVar, overload
 
@@ -72,7 +72,7 @@ class Column(Struct, frozen=True):
 
 
 class NodeNames(Struct, frozen=True):
-    """Node names, each with a suffix such as `:3`."""
+    """Node names, each with a suffix such as ` (3)`."""
 
     entries: Sequence[tuple[str, str]]
 
@@ -80,6 +80,12 @@ class NodeNames(Struct, frozen=True):
     def from_names(cls, names: Iterable[str]) -> NodeNames:
         """Build a list without suffixes."""
         return cls([(name, "") for name in names])
+
+    @classmethod
+    def from_counts(cls, counts: Mapping[str, int]) -> NodeNames:
+        """Give each node its number of pods, unless that is 1 or the node has them all."""
+        is_split = len(counts) > 1
+        return cls([(name, f" ({count})" if is_split and count > 1 else "") for name, count in counts.items()])
 
     def __str__(self) -> str:
         return ", ".join(name + suffix for name, suffix in self.entries)

@@ -33,7 +33,7 @@ def growth_clause(report: CapacityOverview, growth: Growth) -> str:
     nodes = f"on {plural(growth.new_nodes, 'more node')}" if growth.new_nodes else "on today's nodes"
     text = f"{replicas} can grow {_extent(growth)} {nodes}"
     safe = report.growth_after_node_loss
-    return f"{text}, and {_extent(safe)} if a node may fail" if safe else text
+    return f"{text}, or {_extent(safe)} with one node to spare" if safe else text
 
 
 def _extent(growth: Growth) -> str:
@@ -54,7 +54,8 @@ def growing_text(report: CapacityOverview) -> str:
 def limit_sentences(report: CapacityOverview, growth: Growth) -> Iterator[str]:
     """Say what ends each figure. If that is one workload's own limit, also say when a pool runs out."""
     if limit := growth.limit:
-        yield as_sentence(f"the limit is {short_name(limit.first.workload)}: {limit_reason(limit)}")
+        lead = f"above {growth.percent}%, " if growth.percent else "the workload "
+        yield as_sentence(f"{lead}{short_name(limit.first.workload)} is blocked first: {limit_reason(limit)}")
     safe = report.growth_after_node_loss
     if safe and growth.percent:
         failing = [pool for pool in report.ranked_pools if pool.movable_loss and pool.movable_loss.first]
@@ -64,7 +65,7 @@ def limit_sentences(report: CapacityOverview, growth: Growth) -> Iterator[str]:
             yield f"{pool_title(report, failing[0])} has no spare node today."
         elif safe.limit and safe.limit.lost_node:
             rounding = "" if safe.percent else ", which adds a replica to each workload that grows"
-            yield f"At {safe.limit.percent}%{rounding}, {_outcome(safe.limit)}."
+            yield f"At {safe.limit.percent}% growth{rounding}, {_outcome(safe.limit)}."
     if limit and limit.first.cause.type not in SHORTAGES and report.growing_share >= MIN_GROWING_SHARE:
         pool = min(report.pools, key=lambda pool: (pool.growth_until_full is None, pool.growth_until_full or 0))
         if (percent := pool.growth_until_full or 0) > limit.percent:

@@ -142,7 +142,7 @@ def loss_cell(loss: PoolNodeLoss | None, node_count: int) -> str:
     if loss.new_nodes:
         return "needs new node"
     if loss.survives:
-        return "only pinned fail" if has_pinned_pods else "survives"
+        return "some pods stay down" if has_pinned_pods else "survives"
     if node_count == 1:
         return "no node left"
     if loss.depends_on_order:

@@ -106,6 +106,6 @@ def pool_table(pools: Sequence[PoolChange]) -> Table:
         Column("now", CellKind.NUMBER),
         Column("after", CellKind.NUMBER),
         *(Column(column_title(resource), CellKind.NAME) for resource in resources),
-        *([Column("why not fewer")] if has_limits else []),
+        *([Column("why not fewer nodes")] if has_limits else []),
     ]
     return Table(columns, rows, row_noun="row", min_rows=min(len(resized), _MAX_FIXED_ROWS) or 1)

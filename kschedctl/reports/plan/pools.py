@@ -93,11 +93,11 @@ def coverage_sentences(report: NodePlan) -> Iterator[str]:
     if estimated_growth(report):
         yield "The growth is estimated from each pool's present mix of pods."
         if growth.workloads:
-            yield f"Replicas grow in {grown}, and those fit today's nodes."
+            yield f"The growth applies to {grown}, and those fit today's nodes."
         yield f"To simulate a workload of a fixed size, use --grow NAMESPACE/KIND/NAME={growth.percent:g}%."
     else:
-        fixed = f", but not in {join_names(list(map(short_name, growth.fixed)), 2)}" if growth.fixed else ""
-        yield f"Replicas grow in {grown}{fixed}."
+        fixed = f", but not to {join_names(list(map(short_name, growth.fixed)), 2)}" if growth.fixed else ""
+        yield f"The growth applies to {grown}{fixed}."
         if growth.share < MIN_GROWING_SHARE:
             yield f"{estimate_clause(growth)}."
 
@@ -192,7 +192,7 @@ def pool_tables(report: NodePlan) -> Iterator[Table]:
     for resource in dict.fromkeys([*MAIN_RESOURCES, *(pool.fullest for pool in pools)]):
         table.add(Column(column_title(resource)), partial(_share_cell, resource))
     if any(pool.node_loss for pool in pools):
-        table.add(Column("node loss then"), _node_loss_cell)
+        table.add(Column("if a node fails"), _node_loss_cell)
     yield Table(table.columns, table.rows, row_noun="pool")
 
 

@@ -340,7 +340,7 @@ def comparison_table(pool: PoolReplacement) -> Table:
     options = sorted(pool.options, key=lambda option: 0 if option.fits else _shown_size(option)[1] or inf)
     rows = [_option_row(option, pool, has_prices=has_prices) for option in options]
     return Table(
-        [*columns, Column("why not fewer")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES
+        [*columns, Column("why not fewer nodes")], rows, row_noun="node type", notes=notes, min_rows=_MIN_SHOWN_TYPES
     )
 
 

@@ -67,7 +67,7 @@ def survival_clause(safety: PlanSafety) -> str:
     if not safety.as_today or safety.failing_pools:
         return ""
     if safety.already_failing:
-        return f"a node loss is no worse than today (already at risk: {workload_names(safety.already_failing)})"
+        return f"a node loss is no worse than today, when it already affects {workload_names(safety.already_failing)}"
     return "all pods still come back from a node loss"
 
 
@@ -80,7 +80,7 @@ def present_risk_sentences(safety: PlanSafety) -> Iterator[str]:
     elif safety.already_failing and safety.as_today:
         yield f"A node loss already leaves pods of {names} pending today."
     elif safety.already_failing:
-        yield f"The failures to survive already leave pods of {names} pending, on nodes that the plan leaves alone."
+        yield f"A failure already leaves pods of {names} pending today, on nodes that the plan does not change."
 
 
 def safety_sentences(safety: PlanSafety) -> Iterator[str]:

@@ -153,8 +153,12 @@ def _success_evidence(report: NodePlan) -> Iterator[str]:
         return
     for entry in blocked_of_groups((), report.pending_without)[:1]:
         pods = plural(sum(group.count for group in report.pending_without), "pod")
-        reason = f"for {short_name(entry.workload)}, {entry.cause.reason}"
-        yield as_sentence(f"without new nodes, {pods} cannot be scheduled: {reason}")
+        name = short_name(entry.workload)
+        if report.pending_without[1:] or report.pending_without[0].other_workloads:
+            subject = f"{pods} cannot be scheduled, starting with {name}"
+        else:
+            subject = f"{name if entry.workload.kind == 'Pod' else f'{pods} of {name}'} cannot be scheduled"
+        yield as_sentence(f"without new nodes, {subject}: {entry.cause.reason}")
 
 
 def bound_notes(report: NodePlan) -> Iterator[str]:

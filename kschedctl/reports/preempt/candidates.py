@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
 from kschedctl.reports.preempt.model import CandidateNode, Loss
 from kschedctl.scheduler.cache.pod_table import PodTable
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
@@ -64,15 +63,11 @@ def _ranking_key(node: CandidateNode) -> tuple[int, int, int, int, int, str]:
 def _loss_reason_text(node: CandidateNode, nominated: CandidateNode) -> str:
     """Describe the first criterion on which a node is worse than the best."""
     if node.pdb_violations != nominated.pdb_violations:
-        best_text = f" > {nominated.pdb_violations}" if nominated.pdb_violations else ""
-        return plural(node.pdb_violations, "PDB violation") + best_text
+        return "more PDB violations" if nominated.pdb_violations else "violates a PDB"
     if node.highest_priority != nominated.highest_priority:
-        return f"highest priority {node.highest_priority} > {nominated.highest_priority}"
+        return "a victim has a higher priority"
     if len(node.victims) != len(nominated.victims):
-        count_text = f"{len(node.victims)} victims > {len(nominated.victims)}"
-        # The sum adds 2^31 per victim, so the victim count dominates it.
-        has_lower_sum = node.priority_sum < nominated.priority_sum
-        return f"{count_text}, which outweighs the sum of priorities" if has_lower_sum else count_text
+        return "more victims"  # The sum adds 2^31 per victim, so the victim count dominates it.
     if node.priority_sum != nominated.priority_sum:
-        return f"sum of priorities {node.priority_sum} > {nominated.priority_sum}"
-    return "earlier start"
+        return "a higher sum of priorities"
+    return "older victim"

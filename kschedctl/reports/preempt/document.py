@@ -31,7 +31,7 @@ from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.charts import build_charts
-from kschedctl.reports.preempt.model import EvictedPod, Preemption, walk_victims
+from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemption, walk_victims
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject, without_stated_finding
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.wording.header import header_line
@@ -39,10 +39,9 @@ from kschedctl.reports.wording.sentences import equivalent_pod_rows, other_repli
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
 _WIDE_WIDTH: Final = 160
+_SUM_CRITERION: Final = CRITERIA[2].name
 _START_TIME_CRITERION: Final = CRITERIA[-1].name
-_CRITERIA_LEGEND: Final = (
-    "SUM adds the victims' priorities. STARTED is the earliest start among those of MAX PRIORITY; later is better."
-)
+_CRITERIA_LEGEND: Final = "STARTED is the earliest start among the victims of MAX PRIORITY; later is better."
 
 
 def documents(reports: Iterable[Preemption], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -94,12 +93,18 @@ def screen_blocks(report: Preemption) -> Iterator[Block]:
         return
     if report.candidates[1:]:
         yield _candidates_table(report, show_all=False)
-    elif report.no_candidates:
+    elif report.no_candidates and not _repeats_why_not(report):
         title = "preemption does not help" + (" elsewhere" if report.candidates else "")
         reasons = [replace(reason, text=sentences.short_obstacle(reason, report)) for reason in report.no_candidates]
         yield ReasonsTable.single_group(title, reasons, report.cluster.nodes)
     if report.verdict != "no":
         yield FactList.from_pairs(equivalent_pod_rows(report.pod))
+
+
+def _repeats_why_not(report: Preemption) -> bool:
+    """Return whether the table of facts has every reason, because no node is rejected for lack of victims."""
+    has_table = any(entry.facts and entry.facts.nodes for entry in report.blocked_workloads[:1])
+    return has_table and report.verdict == "no" and all(each.why == "NotHelpful" for each in report.no_candidates)
 
 
 def _outcomes_table(report: Preemption) -> Table:
@@ -182,17 +187,22 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         or bool(report.equal_nodes)
         or any(candidate.lost and candidate.lost.criterion == _START_TIME_CRITERION for candidate in candidates)
     )
+    show_sums = show_all or any(_loses_by_sum(node, candidates[0]) for node in candidates)
     table = TableBuilder(candidates, is_highlighted=lambda node: node.node == report.nominated_node)
     table.add(Column("node", CellKind.NAME_CUT), lambda node: node.node)
     table.add(Column("victims", CellKind.NUMBER), lambda node: len(node.victims))
-    table.add(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations, when=show_violations)
+    table.add(Column("PDB violations", CellKind.NUMBER), lambda node: node.pdb_violations, when=show_violations)
     table.add(Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority)
-    table.add(Column("sum", CellKind.NUMBER), lambda node: node.priority_sum)
+    table.add(Column("priority sum", CellKind.NUMBER), lambda node: node.priority_sum, when=show_sums)
     if show_start_times:
         table.add(Column("started", CellKind.NAME), lambda node: sentences.timestamp_text(node.start_time))
-    table.add(Column("verdict", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report))
+    table.add(Column("result", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report))
     table.add(Column("preempted pods"), lambda node: ", ".join(node.victims), when=show_all)
     return Table(table.columns, table.rows, row_noun="node", notes=[_CRITERIA_LEGEND] if show_all else [])
+
+
+def _loses_by_sum(node: CandidateNode, best: CandidateNode) -> bool:
+    return node.lost is not None and node.lost.criterion == _SUM_CRITERION and len(node.victims) == len(best.victims)
 
 
 def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -> FactList:

@@ -69,9 +69,9 @@ def replicas_verdict(report: Preemption, replicas: ReplicaPreemptions) -> str:
 def first_pod_text(report: Preemption) -> str:
     """Say what happens to the one pod that a report on all replicas shows in detail."""
     if report.pod.workload is None:
-        title = f"Alone, {report.pod.full_name}"
+        title = f"Without the other pods, {report.pod.full_name}"
     else:
-        title = "Alone, one more pod" if report.pod.workload.from_cluster else "Alone, the first pod"
+        title = "One more pod by itself" if report.pod.workload.from_cluster else "The first pod by itself"
     outcome = f"after {_preempting_text(report)}" if report.outcome == "Preempts" else f"on {report.selected_node}"
     return f"{title} fits {outcome}."
 
@@ -258,7 +258,7 @@ def lasting_losses(reports: Sequence[Preemption]) -> Iterator[str]:
 def candidate_verdict(node: CandidateNode, report: Preemption) -> str:
     """Say whether a candidate is chosen, or why not."""
     if node.lost is not None:
-        return node.lost.text
+        return f"not chosen: {node.lost.text}"
     return "tied" if report.equal_nodes else "chosen"
 
 

@@ -85,7 +85,6 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         key_figures=[] if subject.overview else [*simulate_key_figures(report), *scale_up_figures(report.cluster)],
         blocks=list(_blocks(report)),
         screen_blocks=list(_screen_blocks(report, is_overview=subject.overview is not None)),
-        ends_with_notes=True,
     )
     diagnosed = with_diagnostic(layout, subject, answer, context)
     return with_notes(diagnosed, main_notes(report), deletion_notes(report))
@@ -99,7 +98,7 @@ def _screen_blocks(report: Simulation, *, is_overview: bool) -> Iterator[Block]:
     if is_overview:
         yield from _placement_tables(report)
     elif adds_facts and not (is_failure and report.fits):
-        yield _workloads_table(report.workloads, report.pending)
+        yield _workloads_table(report, report.workloads, report.pending)
     if not is_failure or report.fails_only_for_others:
         yield from preemption_blocks(report.evictions)
         yield FactList.from_pairs(row for row in sentences.notes(report) if row[0] == "deleted")
@@ -114,7 +113,7 @@ def _screen_blocks(report: Simulation, *, is_overview: bool) -> Iterator[Block]:
 def _placement_tables(report: Simulation) -> Iterator[Table]:
     """Tabulate the scheduled pods below an overview, unless that is about the pods that a loss leaves pending."""
     if report.placed and (report.only_already_pending or not report.changes):
-        table = _workloads_table([workload for workload in report.workloads if workload.placed], ())
+        table = _workloads_table(report, [workload for workload in report.workloads if workload.placed], ())
         yield replace(table, limits=SHORT_ROW_LIMITS)
 
 
@@ -129,7 +128,7 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     yield from pending_reasons(report.pending)
     yield from preemption_blocks(report.evictions)
     if report.workloads:
-        yield _workloads_table(report.workloads, report.pending)
+        yield _workloads_table(report, report.workloads, report.pending)
     if report.pods:
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report.pods))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([("order", report.order)]))
@@ -149,17 +148,26 @@ def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
         yield _evictions_table(evictions)
 
 
-def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]) -> Table:
+def _pods_title(report: Simulation) -> str:
+    """Say which pods a table counts, because it leaves out those that keep running."""
+    origins = {pod.origin for pod in report.pods}
+    return "new pods" if origins == {"new"} else "to move" if origins == {"displaced"} else "to schedule"
+
+
+def _workloads_table(
+    report: Simulation, workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]
+) -> Table:
     """Tabulate pods by workload. Those with unscheduled pods come first, as rows may be cut."""
     titled_workloads = list(_titled_workloads(workloads, pending_groups))
     titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
+    has_pending = any(workload.pending for workload in workloads)
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [
         Column("workload", CellKind.NAME_CUT),
-        Column("pods", CellKind.NUMBER),
+        Column(_pods_title(report), CellKind.NUMBER),
         Column("scheduled", CellKind.NUMBER),
-        Column("pending", CellKind.NUMBER, highlight_nonzero=True),
+        Column("pending", CellKind.NUMBER, highlight_nonzero=True, optional=not has_pending),
         *([Column("rejected", CellKind.NUMBER, highlight_nonzero=True)] if has_rejected else []),
         *([Column("not created", CellKind.NUMBER, highlight_nonzero=True)] if has_not_created else []),
         Column("nodes", CellKind.NAMES),
@@ -167,7 +175,7 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
 
     def workload_row(titled_workloads: tuple[str, WorkloadPlacement]) -> Row:
         title, workload = titled_workloads
-        nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
+        nodes = NodeNames.from_counts(workload.nodes)
         extra_cells = [workload.refused] if has_rejected else []
         extra_cells += [workload.not_created] if has_not_created else []
         if workload.blocked_by and workload.blocked_by.code == "other-scheduler" and not workload.nodes:

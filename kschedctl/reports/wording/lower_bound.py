@@ -45,4 +45,4 @@ def room_for_saving_sentence(
 
 def optimal_plan_sentence(*, has_prices: bool) -> str:
     """Say that a plan has reached its bound."""
-    return "No plan costs notably less." if has_prices else "No plan needs fewer nodes."
+    return "No other mix of nodes is notably cheaper." if has_prices else "Fewer nodes would not be enough."

@@ -22,12 +22,12 @@ class SetAside(ReportObject, frozen=True, kw_only=True):
 def set_aside_sentences(set_aside: SetAside, lost: str = "node") -> Iterator[str]:
     """Name what was left out, and why."""
     if pods := set_aside.pending:
-        verb = "are" if pods[1:] else "is"
-        yield f"Left out: {join_names(pods, 2)} {verb} already pending, and more nodes of these types do not help."
+        state = f"{'are' if pods[1:] else 'is'} already pending"
+        yield f"This leaves out {join_names(pods, 2)}, which {state}: more nodes of these types do not help."
     if set_aside.pinned:
-        yield f"Left out: pods of {full_names(set_aside.pinned)} cannot move, and stay down if their {lost} is lost."
+        yield f"This leaves out pods of {full_names(set_aside.pinned)}, which cannot move if their {lost} is lost."
     if set_aside.stores:
-        yield f"Left out: more replicas of {full_names(set_aside.stores)} would need new PersistentVolumes."
+        yield f"{full_names(set_aside.stores)} cannot grow without new PersistentVolumes, so that is left out."
 
 
 def full_names(workloads: Sequence[NamedObject]) -> str:

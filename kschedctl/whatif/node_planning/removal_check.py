@@ -171,7 +171,7 @@ def failure_reason(failure: FatalFailure) -> KeepReason:
     lost = " and ".join(failure.failed) if failure.zones or failure.failed[1:] else "a node"
     effect = f"losing {lost} leaves {pod.workload.full_name} pending"
     limits = ", ".join(limit_names(pod))
-    return KeepReason.of_effect(KeepReasonCode.FAILURE, f"{effect} ({limits})" if limits else effect)
+    return KeepReason.of_effect(KeepReasonCode.FAILURE, f"{effect} (due to {limits})" if limits else effect)
 
 
 def restart_reason(restart: BrokenRestart) -> KeepReason:

@@ -210,7 +210,7 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
     yield from _head(replace(document, verdict=headline), display, medium)
     if table := document.diagnostic.table:
         yield from _spaced_block(_shortened(replace(table, limits={}), limits.table_rows), display, medium)
-    above_tables, below_tables = _around_tables(document.diagnostic, ends_with_notes=document.ends_with_notes)
+    above_tables, below_tables = _around_tables(document.diagnostic, document.verdict.tone)
     yield from _spaced_passages(screen_passages(above_tables, width, limits, display.wide_command), display)
     for block in blocks_for_medium(
         document.blocks if document.screen_blocks is None else document.screen_blocks, medium
@@ -225,12 +225,16 @@ def _screen_parts(document: ReportDocument, display: DisplayOptions, limits: Scr
     yield from _footer(replace(document, node_suffix=""), changes, "More: -o wide" if document.header_line else "")
 
 
-def _around_tables(diagnostic: Diagnostic, *, ends_with_notes: bool) -> tuple[Diagnostic, Diagnostic]:
-    """Split a diagnostic into what precedes the command's tables and what follows them."""
-    if not ends_with_notes:
-        return diagnostic, Diagnostic()
+def _around_tables(diagnostic: Diagnostic, tone: Tone) -> tuple[Diagnostic, Diagnostic]:
+    """Split a diagnostic into what precedes the command's tables and what follows them.
+
+    The tables of a yes are its result, so the notes follow them. Those of a no are about its step, and stay with it.
+    """
     # A screen has one next step, which is that of a note only if there is no other.
-    notes = [replace(note, step=None) if diagnostic.steps else note for note in diagnostic.notes]
+    has_only_step = not diagnostic.steps and any(note.step for note in diagnostic.notes[:1])
+    if tone is not Tone.YES or has_only_step:
+        return diagnostic, Diagnostic()
+    notes = [replace(note, step=None) for note in diagnostic.notes]
     return replace(diagnostic, notes=()), Diagnostic(notes=notes)
 
 

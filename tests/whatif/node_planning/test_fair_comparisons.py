@@ -59,7 +59,7 @@ def test_pool_that_already_lacks_capacity_keeps_what_it_has():
     report = Case("plan --shrink --orders 1", cluster).report()
     safe = report["safePlan"]
     assert (len(report["nodes"]), safe["nodes"]) == (1, [])
-    assert any("shop/web pending (cpu)" in group["text"] for group in safe["stays"])
+    assert any("shop/web pending (due to cpu)" in group["text"] for group in safe["stays"])
 
 
 def test_cluster_keeps_a_second_worker():

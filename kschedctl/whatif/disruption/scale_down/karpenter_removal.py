@@ -39,7 +39,7 @@ _RESPECTS_PREFERENCES: Final = (
 )
 _UNLESS_SPOT_TO_SPOT: Final = "unless the SpotToSpotConsolidation feature gate is on"
 _UNLESS_IGNORED: Final = "unless Karpenter's PREFERENCE_POLICY, whose value the input lacks, is Ignore"
-_UNLESS_CHEAPER: Final = "unless a cheaper node can replace this one"
+_UNLESS_CHEAPER: Final = "unless a cheaper node can take the pods"
 _IGNORES_DRA: Final = "unless Karpenter sets IGNORE_DRA_REQUESTS=false"
 
 
