@@ -161,6 +161,7 @@ class NoScaleUpReason(Struct, frozen=True):
         is_recorded: Whether the simulation would add a node, but the real autoscaler has refused to.
         missing_labels: The node labels that `remedy` asks the NodePool to allow. Any one of them may be enough.
         lacks_agent: Whether its new nodes are useless to the pod, because a DaemonSet does not set them up.
+        unknown_resource: The resource that Karpenter expects on no instance type, until a NodeOverlay adds it.
     """
 
     autoscaler: AutoscalerName
@@ -183,6 +184,7 @@ class NoScaleUpReason(Struct, frozen=True):
     is_recorded: bool = False
     missing_labels: tuple[tuple[str, str], ...] = ()
     lacks_agent: bool = False
+    unknown_resource: str = ""
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

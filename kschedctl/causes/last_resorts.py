@@ -18,6 +18,7 @@ SMALLER_REQUEST: Final = LastResort((FixKind.REQUEST,), "the pod can do with les
 REQUEST_BELOW_LIMIT: Final = LastResort((FixKind.REQUEST,), "the pod usually needs less than its limit")
 WITHOUT_HOST_PORT: Final = LastResort((FixKind.HOST_PORT,), "clients do not need that port on the nodes")
 OTHER_ZONE: Final = LastResort((FixKind.SELECTOR_RELAX, FixKind.SELECTOR_DROP), "the pod may run in another zone")
+ANY_NODE: Final = LastResort((FixKind.SELECTOR_DROP,), "the pod needs neither the data nor the hardware of that node")
 NODES_OF_VOLUME: Final = LastResort(OTHER_ZONE.kinds, "the pod may run where its volume is")
 NEXT_TO_ONE_POD: Final = LastResort((FixKind.AFFINITY_DROP,), "the pod need not run next to all of them")
 DIVISIBLE_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")

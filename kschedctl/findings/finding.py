@@ -107,6 +107,7 @@ class CheckDefinition(Struct, frozen=True):
         is_about_contents: Whether it names an object for a failure of what that deploys, and not of its own manifest.
         narrower_id: An id that accepts this finding, but not all others with its `id`.
         excuse: When a gate ignores its blockers and unknowns.
+        further_options: The options with which `next_step` asks to repeat the command.
     """
 
     id: str
@@ -124,6 +125,7 @@ class CheckDefinition(Struct, frozen=True):
     is_about_contents: bool = False
     narrower_id: str = ""
     excuse: Excuse = Excuse.NEVER
+    further_options: tuple[str, ...] = ()
 
     @property
     def accepting_ids(self) -> set[str]:

@@ -13,6 +13,7 @@ from kschedctl.findings.wording import titles_of
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import as_sentence, duration_phrase, duration_rounded_up
 from kschedctl.objects.proposal import Proposal, ProposedPatch
+from kschedctl.objects.units import amount_phrase
 from kschedctl.objects.wording import describe_command
 from kschedctl.simulation.timing import Deadline, Holder, Lack, LateWait
 from kschedctl.workloads import WorkloadKey
@@ -110,7 +111,12 @@ def _step(wait: LateWait) -> str:
         return f"Wait until pod {'/'.join(holder.key)} is gone, and run this again on a new snapshot"
     if (need := wait.quota_need) is not None:
         return f"Raise {need.quota.in_words} to cover the old and new pods together ({need.entry}: {need.amount})"
-    return _step_for_running_pod(wait, holder)
+    step = _step_for_running_pod(wait, holder)
+    if wait.lack is not Lack.CAPACITY or not any(amount for _, amount in wait.requests):
+        return step
+    amounts = " and ".join(amount_phrase(resource, amount) for resource, amount in wait.requests if amount)
+    pods = "The late pod requests" if wait.pod_count == 1 else f"Each of the {wait.pod_count} late pods requests"
+    return f"{step}. {pods} {amounts}"
 
 
 def _step_for_running_pod(wait: LateWait, holder: Holder) -> str:

@@ -73,6 +73,7 @@ def register(
     can_change: ChangeableAnswer = "both",
     is_about_contents: bool = False,
     excuse: Excuse = Excuse.NEVER,
+    further_options: tuple[str, ...] = (),
 ) -> CheckDefinition:
     """Define a check. See `CheckDefinition` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
@@ -91,6 +92,7 @@ def register(
         can_change,
         is_about_contents,
         excuse=excuse,
+        further_options=further_options,
     )
     return check
 
@@ -132,6 +134,12 @@ def prominence_of(check_id: str) -> Prominence:
     """Return the prominence of a check. A saved report may have an id that this release does not know."""
     check = _CHECKS.get(check_id) or all_checks().get(check_id)
     return check.prominence if check else Prominence.NORMAL
+
+
+def further_options_of(check_id: str) -> tuple[str, ...]:
+    """Return the options with which the next step of a check repeats the command."""
+    check = _CHECKS.get(check_id) or all_checks().get(check_id)
+    return check.further_options if check else ()
 
 
 def excuse_of(check_id: str) -> Excuse:

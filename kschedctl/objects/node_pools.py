@@ -18,6 +18,12 @@ def node_pool(node: Node) -> str | None:
     return node.metadata.first_label(_POOL_LABELS)
 
 
+def pool_label(node: Node) -> tuple[str, str] | None:
+    """Return the key and the value of the label that gives a node's pool."""
+    labels = node.metadata.labels
+    return next(((key, labels[key]) for key in _POOL_LABELS if key in labels), None)
+
+
 def pool_or_instance_type(node: Node) -> str | None:
     """Return the name under which a table groups a node."""
     return node_pool(node) or node.metadata.labels.get(INSTANCE_TYPE)

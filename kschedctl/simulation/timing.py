@@ -123,6 +123,7 @@ class LateWait(Struct, frozen=True, kw_only=True):
         trial: The loss or drain in which it waits, if it is not the question's own simulation.
         node_count: The number of nodes before that trial.
         quota_need: The quota that would spare it the wait.
+        requests: The cpu and memory that the waiting pod requests.
     """
 
     workload: WorkloadKey
@@ -138,6 +139,7 @@ class LateWait(Struct, frozen=True, kw_only=True):
     trial: Trial | None = None
     node_count: int = 0
     quota_need: QuotaNeed | None = None
+    requests: tuple[tuple[str, int], ...] = ()
 
     @property
     def is_for_own_pods(self) -> bool:

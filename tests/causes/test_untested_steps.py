@@ -1,7 +1,10 @@
 """Advice in words names the object, the value and a command or a line, but only those that the input supports."""
 
+import shlex
+
 import pytest
 
+from tests.support import cli
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m
 from tests.support import recorded_states as s
@@ -79,3 +82,54 @@ def test_immediate_class_is_exported_only_if_the_cluster_has_it(is_in_cluster):
     finding = finding_of("order-dependent", "simulate", cluster, release)
 
     assert finding["commands"] == ["kubectl get storageclass zonal -o yaml"] * is_in_cluster
+
+
+def test_node_for_a_lost_zone_has_the_pool_and_the_other_zones():
+    arm = labeled(m.node("c1", zone="c"), {"kubernetes.io/arch": "arm64", "eks.amazonaws.com/nodegroup": "arm"})
+    web = m.deployment("web", 1, m.pod_spec(100, nodeSelector={"kubernetes.io/arch": "arm64"}))
+
+    cause = cause_of(f"simulate --no-fixes --fail-domain {m.ZONE}=c", [*NODES, arm, *on_nodes(web, "c1")])
+
+    assert cause["nextStep"].endswith("in zone a or b, like those in pool arm")
+
+
+@pytest.mark.parametrize("is_in_release", [False, True])
+def test_spread_advice_patches_only_a_live_deployment(is_in_release):
+    web = m.deployment("web", 2, m.pod_spec(100))
+    live, replica_set = s.deployment("web", 2, m.pod_spec(100))
+    cluster = [*NODES, live, replica_set, *(s.pod(f"web-abc-{index}", replica_set) for index in range(2))]
+    failure = f"simulate --fail-domain {m.ZONE}=a --fail-mode gone"
+
+    commands = finding_of("all-replicas-lost", failure, cluster, [web] * is_in_release)["commands"]
+
+    assert len(commands) == (not is_in_release)
+    for command in commands:
+        patch = f"{m.NAMESPACE}/Deployment/web={shlex.split(command)[-1]}"
+        report = Case("simulate", cluster).run("--strategic-patch", patch).report
+        assert {pod["node"] for pod in report["pods"]} == set(NAMES)
+
+
+@pytest.mark.parametrize(
+    ("cpu", "selector", "command"),
+    [(100, {}, "kubectl drain"), (3000, {}, ""), (100, {"gone": "yes"}, "kschedctl drain")],
+)
+def test_shrink_has_a_command_unless_all_nodes_are_full(cpu, selector, command):
+    nodes = [m.node(f"a{index}") for index in range(3)]
+    web = m.deployment("web", 3, m.pod_spec(cpu, nodeSelector=selector))
+
+    screen = cli.ask("plan --shrink", [*nodes, *on_nodes(web, "a0", "a1", "a2")]).text
+
+    assert [each for each in ("kubectl drain", "kschedctl drain") if each in screen] == [command] * bool(command)
+
+
+@pytest.mark.parametrize(
+    ("fields", "has_fix"),
+    [({}, True), ({"hostNetwork": True}, False), ({"volumes": [{"name": "d", "hostPath": {"path": "/data"}}]}, False)],
+)
+def test_hostname_selector_is_dropped_only_if_the_pod_uses_nothing_on_the_node(fields, has_fix):
+    web = m.deployment("web", 1, m.pod_spec(100, nodeSelector={m.HOSTNAME: "a1"}, **fields))
+
+    report = Case("simulate --remove-node a1", [*NODES, *on_nodes(web, "a1")]).run().report
+
+    assert [fix["kinds"] for fix in report["fixes"]] == [["selector-drop"]] * has_fix
+    assert "pool=general" in report["blocked"][0]["cause"]["nextStep"]

@@ -266,3 +266,4 @@ def test_doubt_names_both_pods_and_advises_waiting_only_for_one_that_terminates(
 
     assert [obj["name"].split("-")[0] for obj in doubt["objects"]] == ["worker", "web"]
     assert doubt["nextStep"].startswith("Wait") == is_terminating
+    assert (" cpu" in doubt["nextStep"]) != is_terminating

@@ -113,6 +113,11 @@ def test_immediate_volume_is_tried_in_every_zone(ask, zones):
     assert "WaitForFirstConsumer" in finding(report, "order-dependent")["nextStep"]
 
 
+def test_gate_reports_the_fix_that_its_doubt_states(ask):
+    _, report = ask("gate -c c.json -f m.json", c=zonal_cluster("Immediate"), m=database("ab"))
+    assert [(fix["kinds"], fix["proof"]) for fix in report["fixes"]] == [(["storage-class"], "passes")]
+
+
 def test_volume_that_cannot_end_up_in_the_wrong_zone_passes(ask):
     regional = m.zonal_volume(
         m.manifest("v1", "PersistentVolumeClaim", "x", m.NAMESPACE, spec=m.CLAIM_SPEC)

@@ -164,7 +164,11 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         zones = node_type.zones or ("",)
         count_by_zone = Counter(zones[index % len(zones)] for index in range(node_count))
         additions = [_Addition(node_type, zone, count) for zone, count in count_by_zone.items()]
-        yield (replace(_add_nodes_step(failures, additions), purpose=_limit_in_words(headroom)),)
+        purpose = _limit_in_words(headroom)
+        today = Utilization.from_cluster(trials.question.session.cluster).total(selected).get(headroom.resource)
+        if headroom.group and today and 100 * today.requested_fraction > 100 - headroom.percent:
+            purpose += ", which is already exceeded today"
+        yield (replace(_add_nodes_step(failures, additions), purpose=purpose),)
 
 
 def _limit_in_words(headroom: PoolHeadroom) -> str:

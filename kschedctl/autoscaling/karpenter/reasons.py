@@ -219,7 +219,7 @@ class PoolDiagnosis:
             f"Add a NodeOverlay for NodePool {self._template.pool.name} with {resource} in spec.capacity, "
             "and turn on Karpenter's NodeOverlay feature gate"
         )
-        return replace(self._new_reason(message), clause=message, remedy=remedy)
+        return replace(self._new_reason(message), clause=message, remedy=remedy, unknown_resource=resource)
 
     def _explain_contradiction(self, requirements: Requirements, keys: Sequence[str]) -> NoScaleUpReason:
         if len(keys) > 1:

@@ -14,9 +14,10 @@ from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.changes.as_loaded import as_loaded, current_workload, desired_replicas
 from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of
 from kschedctl.causes.last_resorts import OTHER_ZONE
+from kschedctl.causes.naming import pools_scope
 from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.objects.node import is_unreachable
-from kschedctl.objects.phrases import count_of_total, format_names
+from kschedctl.objects.phrases import count_of_total, format_names, join_with_or
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -33,10 +34,14 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
     Attributes:
         zones: The lost zones as a phrase, such as `zone a`.
         origin: The requirement that keeps the pod off the remaining nodes, and where it is set.
+        other_zones: The zones that still have nodes.
+        pools: The pools of the pod's lost nodes as a phrase, such as `in pool arm`. It may be empty.
     """
 
     zones: str
     origin: Origin
+    other_zones: tuple[str, ...] = ()
+    pools: str = ""
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -65,7 +70,9 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
         if self.names_fault:
             requirement = self.origin.requirement
             return f"Replace {requirement} with a preferred node affinity, or allow more zones"
-        return f"Add a node that matches {self.origin.requirement} in another zone"
+        zones = f"zone {join_with_or(self.other_zones)}" if self.other_zones else "another zone"
+        model = f", like those {self.pools}" if self.pools else ""
+        return f"Add a node that matches {self.origin.requirement} in {zones}{model}"
 
     def last_resorts(self) -> Sequence[LastResort]:
         """See `BlockCause.last_resorts`."""
@@ -73,11 +80,15 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
 
 
 class _ZoneLoss(NamedTuple):
-    """Of the `total` nodes that a pod could use in the input, `lost` were in `zones`, a phrase such as `zone a`."""
+    """Of the `total` nodes that a pod could use in the input, `lost` were in `zones`, a phrase such as `zone a`.
+
+    `pools` is the phrase for the pools of all those nodes.
+    """
 
     zones: str
     lost: int
     total: int
+    pools: str = ""
 
 
 def lost_zone(attempt: FailedAttempt) -> LostZone | None:
@@ -104,6 +115,8 @@ def lost_zone(attempt: FailedAttempt) -> LostZone | None:
         remarks=tuple(_remaining_replicas(attempt)),
         zones=loss.zones,
         origin=origin,
+        other_zones=tuple(sorted(filter(None, as_loaded(attempt.cluster).zones - _lost_zones(attempt.cluster)))),
+        pools=loss.pools,
     )
 
 
@@ -142,7 +155,7 @@ def _zone_loss(attempt: FailedAttempt) -> _ZoneLoss:
     node_zones = [node.metadata.first_label(ZONE_KEYS) for node in usable_nodes]
     lost_node_zones = [zone for zone in node_zones if zone and zone in lost_zones]
     zone_names = format_names(sorted(set(lost_node_zones)))
-    return _ZoneLoss(f"zone {zone_names}", lost=len(lost_node_zones), total=len(usable_nodes))
+    return _ZoneLoss(f"zone {zone_names}", len(lost_node_zones), len(usable_nodes), pools_scope(usable_nodes))
 
 
 def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:

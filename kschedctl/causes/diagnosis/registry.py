@@ -111,6 +111,7 @@ ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
     unusable_claims.with_claim_holders,
     unusable_claims.with_sibling_claim,
     node_selection.with_open_zones,
+    node_selection.with_wider_label,
     cordons.with_cordon_purpose,
 ]
 """Each function adds what the nodes show, such as the zones with open nodes, to the origin of the main reason."""

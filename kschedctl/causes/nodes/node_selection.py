@@ -21,6 +21,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
 from kschedctl.causes.inherited import inherited_field
+from kschedctl.causes.last_resorts import ANY_NODE
 from kschedctl.causes.naming import (
     NamedNodes,
     found_label,
@@ -30,19 +31,21 @@ from kschedctl.causes.naming import (
 )
 from kschedctl.causes.reasons import ReasonGroup, only_rejected_by
 from kschedctl.causes.rejection import FilterRejection
-from kschedctl.causes.steps.candidate import patch_candidate
+from kschedctl.causes.steps.candidate import LastResort, patch_candidate
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_with_parents, pointer, to_document
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
+from kschedctl.objects.node_pools import pool_label
 from kschedctl.objects.phrases import nodes_phrase
-from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.pod_requests import host_ports, pod_requests
 from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.taint_roles import is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
+from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, OS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -50,6 +53,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.simulation.network_plugins import NETWORK_FAULT
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
+from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
@@ -79,7 +83,21 @@ def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Ite
         )
     yield from _default_selector_origin(cause.key, label, pod, objects)
     hint = _PINNED_HINT if cause.key == HOSTNAME else ""
-    yield Origin(selector, hint=hint, demand=f"its nodeSelector asks for {label}", scope=f"with {label}")
+    demand = f"its nodeSelector asks for {label}"
+    yield Origin(selector, hint=hint, demand=demand, scope=f"with {label}", last_resorts=_unpinning(cause, pod))
+
+
+def _unpinning(cause: Cause, pod: AdmittedPod) -> tuple[LastResort, ...]:
+    """Offer to drop the selection of a hostname, if that is all that the pod selects, and it uses nothing there."""
+    if cause.key != HOSTNAME or pod.source is None or is_daemon_set_pod(pod.source):
+        return ()
+    spec = pod.spec
+    has_host_path = any(volume.host_path is not None for volume in pod.source.spec.volumes)  # `spec` omits them
+    uses_node = spec.host_network or host_ports(spec) or has_host_path or spec.claim_names
+    affinity = required_node_affinity(spec)
+    terms = affinity.node_selector_terms if affinity else ()
+    keys = {*(spec.node_selector or {}), *(rule.key for term in terms for rule in term.match_expressions)}
+    return () if uses_node or keys - {HOSTNAME, OS} else (ANY_NODE,)
 
 
 def _default_selector_origin(key: str, label: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -136,6 +154,7 @@ def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[
         yield Origin(
             f"node affinity {terms}".strip(),
             hint=_PINNED_HINT if cause.key == HOSTNAME else hint,
+            last_resorts=_unpinning(cause, pod),
             demand=f"its node affinity asks for {terms}" if terms else "its node affinity has an empty term",
             scope=f"{'in' if cause.key == ZONE else 'with'} {terms}" if terms else "",
         )
@@ -207,6 +226,17 @@ def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
             after_hint = attempt.origins.after_template_change
             return WrongEffect(effect=suspects[0].effect, taint=taint, after_hint=after_hint)
     return None
+
+
+def with_wider_label(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Name the pool's label in the advice for a pod whose nodeSelector has one hostname, if other nodes have it."""
+    if origin.hint != _PINNED_HINT or not (hostname := (attempt.spec.node_selector or {}).get(HOSTNAME)):
+        return origin
+    nodes = attempt.loaded.nodes
+    label = next((pool_label(node) for node in nodes if node.metadata.labels.get(HOSTNAME) == hostname), None)
+    if label is None or sum(pool_label(node) == label for node in nodes) < 2:
+        return origin
+    return replace(origin, hint=f"{_PINNED_HINT}, such as {'='.join(label)}")
 
 
 def with_open_zones(origin: Origin, attempt: FailedAttempt) -> Origin:

@@ -24,6 +24,7 @@ from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.naming import listed
 from kschedctl.causes.nodes.missing_nodes import NODES_DOWN
 from kschedctl.causes.owners import in_workload
+from kschedctl.causes.pools.node_overlays import overlay_commands
 from kschedctl.causes.pools.requirement_fixes import requirement_fixes
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.steps.candidate import CandidateStep, patch_candidate
@@ -59,7 +60,8 @@ _DERIVED_LABELS: Final = frozenset({OS, ARCH, INSTANCE_TYPE, *TOPOLOGY_LABELS})
 class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     """A setting keeps the pod's own pool from growing. `symptom` is what the existing nodes lack.
 
-    `node_pool` is the pool's object, if it is Karpenter's and the simulated cluster is still at hand.
+    `node_pool` is the pool's object, if it is Karpenter's and the simulated cluster is still at hand. `commands` go
+    with the hint.
     """
 
     hint_names_candidates = True
@@ -70,6 +72,7 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     reason: NoScaleUpReason
     symptom: BlockCause
     node_pool: NodePool | None = None
+    commands: tuple[str, ...] = ()
 
     def text(self) -> str:
         """See `BlockCause.text`."""
@@ -120,6 +123,10 @@ class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
         is_karpenter = self.reason.autoscaler == AutoscalerName.KARPENTER
         setting = f"spec.limits.{limit.resource}" if is_karpenter else "the maximum size"
         return f"Raise {setting} of {pool} above {limit.maximum}"
+
+    def hint_commands(self) -> list[str]:
+        """See `BlockCause.hint_commands`."""
+        return list(self.commands)
 
     def candidates(self) -> Iterator[CandidateStep]:
         """Yield the fixes that the facts propose, and then wider requirements for the NodePool."""
@@ -401,6 +408,7 @@ def no_scale_up(facts: PodFacts) -> Iterator[Offer]:
     """Offer why no node comes: first from the simulated autoscalers, then from the pod's Events."""
     offer = _own_pool_offer(facts.symptom, facts.pools)
     if isinstance(offer, PoolDoesNotGrow):
+        offer = replace(offer, commands=overlay_commands(offer.reason, facts.loaded.nodes))
         yield _other_group_label(offer, facts) or replace(offer, node_pool=node_pool(facts, offer.reason))
         return
     yield from filter(None, [_too_small_for_new_nodes(facts.symptom, facts), offer])

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import json
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import Final
 
+from msgspec import to_builtins
+
+from kschedctl.causes.owners import deployment_source
 from kschedctl.findings.finding import Excuse, Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
-from kschedctl.findings.wording import agreeing, listed, titles_of
+from kschedctl.findings.wording import agreeing, kubectl_on, listed, titles_of
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import format_names
@@ -20,10 +25,12 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
 from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
+from kschedctl.workloads.workload import user_facing_key
 
 ALL_REPLICAS_LOST = register(
     "all-replicas-lost",
@@ -94,6 +101,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
                 f"[{{workload: {first}, over: {key}, minDomains: {count + 1}}}].",
             ],
             next_step=spread_step(f"{count + 1} {unit}s", key, pods, [workload.full_name for workload in texts]),
+            commands=_spread_commands(texts, key, disruptions.result),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
@@ -138,6 +146,7 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
         lost_pods,
         evidence=[f"{', '.join(texts[:_MAX_WORKLOADS])}."],
         next_step=spread_step(extent, topology_key, (pod for pods in lost_pods.values() for pod in pods)),
+        commands=_spread_commands(lost_pods, topology_key, settled.result),
     )
 
 
@@ -214,6 +223,27 @@ def spread_step(extent: str, topology_key: str, pods: Iterable[Pod], workloads: 
         f"Spread the replicas{owners} over at least {extent} with a topology spread constraint on {topology_key} "
         f"(maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor{match_label_keys})"
     )
+
+
+def _spread_commands(workloads: Collection[WorkloadKey], topology_key: str, result: SimulationResult) -> list[str]:
+    """Return the patch for `spread_step`, if it is about one live Deployment that nothing else defines or spreads."""
+    key, *others = workloads
+    deployment = result.api_state.loaded.ownership.workload(key)
+    if others or not isinstance(deployment, Deployment) or key in map(user_facing_key, result.spec.manifests):
+        return []
+    spec = deployment.spec.template.spec
+    if deployment_source(deployment) or spec.topology_spread_constraints or spec.claim_names:
+        return []
+    constraint = {
+        "topologyKey": topology_key,
+        "maxSkew": 1,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "nodeTaintsPolicy": "Honor",
+        "labelSelector": to_builtins(deployment.spec.selector),
+        "matchLabelKeys": [HASH_LABEL],
+    }
+    patch = {"spec": {"template": {"spec": {"topologySpreadConstraints": [constraint]}}}}
+    return [kubectl_on("patch", key, "-p", json.dumps(patch, separators=(",", ":")))]
 
 
 def _is_long_running(pod: Pod) -> bool:

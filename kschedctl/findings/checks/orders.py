@@ -52,6 +52,7 @@ FAIL_MODE_ASSUMED = register(
     "Run this again with --fail-mode unreachable (failMode in a scenario) to see the fixes. If something "
     "deletes your failed nodes, use --fail-mode gone",
     excuse=Excuse.GAP_IN_TEST,
+    further_options=("--fail-mode", "unreachable"),
 )
 POD_MAY_RETURN = register(
     "pod-may-return",

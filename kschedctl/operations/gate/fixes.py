@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import STILL_FAILS, FixOutcome
 from kschedctl.advice.search.proof import limited_by
@@ -15,7 +16,7 @@ from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults
 from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials
 from kschedctl.operations.shared.fixes.labels import outcome_of_fix
-from kschedctl.operations.shared.fixes.questions import fix_for_all_parts
+from kschedctl.operations.shared.fixes.questions import definitions_of, fix_for_all_parts
 from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer
 from kschedctl.reports.gate.model import Gate, ScenarioResult
@@ -29,7 +30,8 @@ def report_with_fixes(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequenc
     """Return the report with its tested advice and its fixes. Each scenario has an entry in `runs` and `reruns`."""
     if report.passed:
         results = _results_for_doubt(report, runs, reruns)
-        return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], results.fixes)
+        for_doubt = results.fixes or _order_fixes(runs, reruns)
+        return report_of_runs(report.scheduler, [_revised(run, results) for run in runs], for_doubt)
     runs = list(map(_with_tested_advice, runs, reruns))
     fixes = [fix for run in runs for fix in run.fixes]
     if fixes and runs[1:]:
@@ -51,6 +53,16 @@ def _results_for_doubt(report: Gate, runs: Sequence[ScenarioRun], reruns: Sequen
     if prepared is None:
         return AdviceResults()
     return AdviceTrials(prepared.cluster, prepared.release, ask_with).run(Answer.of(report))
+
+
+@best_effort
+def _order_fixes(runs: Sequence[ScenarioRun], reruns: Sequence[Rerun]) -> list[Fix]:
+    """Return the fix that a doubt about orders states. It was tested for one question, so the gate is asked again."""
+    for run in runs:
+        if run.order_fix and run.prepared and run.prepared.cluster.can_ask_again:
+            fix = replace(run.order_fix, definitions=definitions_of(run.prepared.cluster, run.prepared.release))
+            return [limited_by(fix, _outcome_of_gate(fix.changes, runs, reruns))]
+    return []
 
 
 def _with_tested_advice(run: ScenarioRun, rerun: Rerun) -> ScenarioRun:
@@ -95,15 +107,18 @@ def _for_all_scenarios(fixes: Sequence[Fix], runs: Sequence[ScenarioRun], reruns
     is_promising = all(fix.is_complete for fix in firsts)
 
     def ask(changes: Sequence[Change]) -> FixOutcome:
-        if not is_promising:
-            return STILL_FAILS
-        outcomes = []
-        for run, rerun in zip(runs, reruns, strict=True):
-            if not (report := rerun(changes).report).passed:
-                return STILL_FAILS
-            outcomes.append(outcome_of_fix(report.caveats, run.report.caveats))
-        doubt = next((outcome.doubt for outcome in outcomes if outcome.doubt), "")
-        return FixOutcome(depends_on_order=any(outcome.depends_on_order for outcome in outcomes), doubt=doubt)
+        return _outcome_of_gate(changes, runs, reruns) if is_promising else STILL_FAILS
 
     best = fix_for_all_parts(firsts, ask)
     return joined_fixes([best], fixes) if best else list(fixes)
+
+
+def _outcome_of_gate(changes: Sequence[Change], runs: Sequence[ScenarioRun], reruns: Sequence[Rerun]) -> FixOutcome:
+    """Run all scenarios again with some changes."""
+    outcomes = []
+    for run, rerun in zip(runs, reruns, strict=True):
+        if not (report := rerun(changes).report).passed:
+            return STILL_FAILS
+        outcomes.append(outcome_of_fix(report.caveats, run.report.caveats))
+    doubt = next((outcome.doubt for outcome in outcomes if outcome.doubt), "")
+    return FixOutcome(depends_on_order=any(outcome.depends_on_order for outcome in outcomes), doubt=doubt)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from itertools import accumulate
 from typing import Final
 
@@ -78,4 +79,12 @@ def removal_step(plan: Consolidation) -> NextStep:
         command = shown_plan_command(["plan", "--shrink"], ["-o", "name"], plan)
         return NextStep([StepAction(instruction, [f"To list all {len(plan.nodes)}:"], [command])])
     hints = ["To list them, add --survive today -o name."] if plan.safety.minimum and plan.nodes[1:] else []
-    return NextStep([StepAction(instruction, hints)])
+    is_ready_to_start = not (is_resized or plan.changes or plan.rounds > 1 or is_left_to_autoscaler(plan))
+    return NextStep([StepAction(instruction, hints, _drain_commands(plan) if is_ready_to_start else [])])
+
+
+def _drain_commands(plan: Consolidation) -> list[str]:
+    """Cordon all nodes, and drain only the first. The next drain should wait until the evicted pods are ready."""
+    names = [node.name for node in plan.nodes]
+    drain = shlex.join(["kubectl", "drain", names[0], "--ignore-daemonsets"])
+    return [shlex.join(["kubectl", "cordon", *names]), drain] if names[1:] else [drain]

@@ -227,7 +227,7 @@ def _steps_to_free_a_node(plan: Consolidation) -> list[NextStep]:
     if main is None:
         return []
     node = main.nodes[0]
-    if main.hold in _DRAIN_BLOCKERS:
+    if main.hold in _DRAIN_BLOCKERS or (main.hold == "room" and _are_mostly_empty(main.nodes, plan)):
         command = follow_up_command(["drain", node], plan.cluster, has_changes=bool(plan.changes))
         return [NextStep.untested(f"Find out how to drain {node}", command)]
     if main.hold == "data":
@@ -235,6 +235,16 @@ def _steps_to_free_a_node(plan: Consolidation) -> list[NextStep]:
     if main.hold in NEEDED_HOLDS and plan.safety.minimum and not plan.right_sizing:
         return [NextStep.untested("To see whether lower requests would free a node, add --right-size")]
     return []
+
+
+def _are_mostly_empty(names: Sequence[str], plan: Consolidation) -> bool:
+    """Return whether the pods of several nodes would fit on half of them, so that a rule must keep the nodes."""
+    nodes = [node for node in plan.rooms if node.name in names]
+    return len(nodes) > 1 and all(
+        2 * requested <= node.allocatable.get(resource, 0)
+        for node in nodes
+        for resource, requested in (node.after or {}).items()
+    )
 
 
 def _potential_sentences(report: Consolidation) -> Iterator[str]:

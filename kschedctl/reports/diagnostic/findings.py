@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.finding import Prominence
-from kschedctl.findings.registry import all_checks
+from kschedctl.findings.registry import all_checks, further_options_of
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import BlockedCause, Caveat, SimulatedAnswer
@@ -19,7 +19,8 @@ def finding_statement(caveat: Caveat) -> Statement:
     location = f"{source.file}:{source.line}" if source and source.file and source.line else ""
     if location and source and source.template:
         location += f", from {source.template}"
-    step = advised_step(caveat)
+    if step := advised_step(caveat):
+        step = replace(step, further_options=further_options_of(caveat.code))
     return Statement(
         caveat.reason or caveat.message,
         caveat.evidence,

@@ -71,7 +71,8 @@ def with_gate_diagnostic(
     deletions = {note for scenario in scenarios if scenario.simulation for note in deletion_notes(scenario.simulation)}
     document = with_diagnostic(document, subject, answer, context)
     if report.failed and all(scenario.excusable for scenario in report.failed) and document.diagnostic is not None:
-        steps = [NextStep.untested(_ONLY_NEW_STEP), *document.diagnostic.steps]
+        only_new = replace(NextStep.untested(_ONLY_NEW_STEP), further_options=["--only-new"])
+        steps = [only_new, *document.diagnostic.steps]
         document = replace(document, diagnostic=replace(document.diagnostic, steps=steps))
     return with_notes(document, notes, deletions)
 
@@ -134,7 +135,8 @@ def _caveats(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Cavea
 def _fixes(report: Gate) -> list[FixReport]:
     """Return the fix for all scenarios, if there are several, and then those of each."""
     if report.passed:
-        return report.fixes  # These remove a doubt.
+        # These remove a doubt. The doubt about orders states its own fix, which has no proposal.
+        return [fix for fix in report.fixes if fix.proposal]
     fixes = [fix for fix in report.fixes[:1] if report.scenarios[1:] and fix.steps]
     for scenario in report.failed:
         if scenario.simulation is not None:

@@ -46,6 +46,7 @@ class NextStep(Struct, frozen=True):
         is_disruptive: Whether it has a loss, or empties a node.
         is_withheld: Whether only `--suggest` and `-o wide` print its commands and edits.
         approach: Whether it changes a setting, adds capacity or undoes a change. None for advice in words.
+        further_options: The options with which to repeat the user's command, if that is the step.
     """
 
     actions: Sequence[StepAction]
@@ -55,6 +56,7 @@ class NextStep(Struct, frozen=True):
     is_disruptive: bool = False
     is_withheld: bool = False
     approach: Approach | None = None
+    further_options: Sequence[str] = ()
 
     @classmethod
     def untested(cls, instruction: str, *commands: str) -> NextStep:

@@ -82,6 +82,7 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
             yield from paragraphs.step_paragraphs(step, "Or" if index else "Next step")
     elif diagnostic.steps:
         first, *others = diagnostic.steps
+        first = _with_repeated_command(first, wide_command)
         whole = paragraphs.step_paragraphs(first)
         is_pasteable = any(
             action.commands or any(map(paragraphs.edit_lines, action.edits)) for action in first.actions
@@ -92,6 +93,14 @@ def _steps(diagnostic: Diagnostic, width: int, max_rows: int, wide_command: str)
             _, *alternatives = with_best_alternatives([first, *(step for step in others if len(step.actions) == 1)])
             yield from [*whole, *map(paragraphs.brief_alternative, alternatives)]
     yield from paragraphs.closing_paragraphs(diagnostic)
+
+
+def _with_repeated_command(step: NextStep, wide_command: str) -> NextStep:
+    """Give a step that only adds options the user's own command with them."""
+    if not (step.further_options and wide_command):
+        return step
+    command = " ".join([wide_command.removesuffix(" -o wide"), *step.further_options])
+    return replace(step, actions=[replace(step.actions[0], commands=[command])])
 
 
 def _outline(step: NextStep, width: int, wide_command: str) -> list[Paragraph]:

@@ -1,5 +1,8 @@
 """Karpenter launches nodes only for the resources that NodeClaims report or NodeOverlays add."""
 
+import json
+import shlex
+
 import pytest
 
 from kschedctl.autoscaling.instance_types.aws import EFA
@@ -125,3 +128,11 @@ def test_upgrade_relies_only_on_resources_that_karpenter_expects(name, route):
     ).report()
     assert [finding["code"] for finding in report["findings"] if finding["weight"] != "note"] == codes
     assert report["verdict"] == ("unknown" if codes else "yes")
+
+
+def test_printed_overlay_gets_the_pods_a_node():
+    (command,) = simulate(with_device()).report()["blocked"][0]["cause"]["commands"]
+    printed = patched(json.loads(shlex.split(command)[2]), metadata={"name": "new"}, status={"conditions": READY})
+
+    assert printed["spec"]["capacity"] == {FUSE: "4"}
+    assert overlaid(printed).report()["verdict"] == "yes"
