@@ -98,7 +98,7 @@ def _screen_blocks(report: Simulation, *, is_overview: bool) -> Iterator[Block]:
     if is_overview:
         yield from _placement_tables(report)
     elif adds_facts and not (is_failure and report.fits):
-        yield _workloads_table(report, report.workloads, report.pending)
+        yield _workloads_table(report.workloads, report.pending, _pods_title(report))
     if not is_failure or report.fails_only_for_others:
         yield from preemption_blocks(report.evictions)
         yield FactList.from_pairs(row for row in sentences.notes(report) if row[0] == "deleted")
@@ -113,7 +113,7 @@ def _screen_blocks(report: Simulation, *, is_overview: bool) -> Iterator[Block]:
 def _placement_tables(report: Simulation) -> Iterator[Table]:
     """Tabulate the scheduled pods below an overview, unless that is about the pods that a loss leaves pending."""
     if report.placed and (report.only_already_pending or not report.changes):
-        table = _workloads_table(report, [workload for workload in report.workloads if workload.placed], ())
+        table = _workloads_table([each for each in report.workloads if each.placed], (), _pods_title(report))
         yield replace(table, limits=SHORT_ROW_LIMITS)
 
 
@@ -128,7 +128,7 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     yield from pending_reasons(report.pending)
     yield from preemption_blocks(report.evictions)
     if report.workloads:
-        yield _workloads_table(report, report.workloads, report.pending)
+        yield _workloads_table(report.workloads, report.pending, _pods_title(report))
     if report.pods:
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _pods_table(report.pods))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([("order", report.order)]))
@@ -155,7 +155,7 @@ def _pods_title(report: Simulation) -> str:
 
 
 def _workloads_table(
-    report: Simulation, workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]
+    workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup], pods_title: str = "pods"
 ) -> Table:
     """Tabulate pods by workload. Those with unscheduled pods come first, as rows may be cut."""
     titled_workloads = list(_titled_workloads(workloads, pending_groups))
@@ -165,7 +165,7 @@ def _workloads_table(
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [
         Column("workload", CellKind.NAME_CUT),
-        Column(_pods_title(report), CellKind.NUMBER),
+        Column(pods_title, CellKind.NUMBER),
         Column("scheduled", CellKind.NUMBER),
         Column("pending", CellKind.NUMBER, highlight_nonzero=True, optional=not has_pending),
         *([Column("rejected", CellKind.NUMBER, highlight_nonzero=True)] if has_rejected else []),
