@@ -18,6 +18,8 @@ from kschedctl.reports.wording.sentences import join_names
 _MAX_LIST_WIDTH: Final = 240
 """About three rows, which is what the command that lists the nodes would take."""
 _SAMPLE_WIDTH: Final = 60
+_MAX_CORDON_WIDTH: Final = 130
+"""About two rows. With more names, the commands would not fit on the screen."""
 
 
 def removal_sentence(plan: Consolidation) -> str:
@@ -86,5 +88,7 @@ def removal_step(plan: Consolidation) -> NextStep:
 def _drain_commands(plan: Consolidation) -> list[str]:
     """Cordon all nodes, and drain only the first. The next drain should wait until the evicted pods are ready."""
     names = [node.name for node in plan.nodes]
+    if len(" ".join(names)) > _MAX_CORDON_WIDTH:
+        return []
     drain = shlex.join(["kubectl", "drain", names[0], "--ignore-daemonsets"])
     return [shlex.join(["kubectl", "cordon", *names]), drain] if names[1:] else [drain]
