@@ -80,10 +80,12 @@ def _broken_bound(error: re.Match[str], breach: LimitBreach | None, namespace: s
         subject = "its PVC"
     actual = f"has a {resource} {side} of {error['amount']}" if error["amount"] else f"sets no {resource} {side}"
     verb = "allows" if is_maximum else "requires"
+    rule = f"That is the {error['bound']} {resource} usage per {error['type']}, which the API server enforces."
     return Wording(
         f"{subject} {actual}, but {_limit_range_title(breach, namespace)} {verb} {bound}",
-        (f"That is the {error['bound']} {resource} usage per {error['type']}, which the API server enforces.",),
+        (rule,),
         f"Set resources.{side}s.{resource} to {bound}, or ask the owner of the LimitRange to change it",
+        asides=(rule,) if breach else (),  # Without a breach, only the rule says what the bound applies to.
     )
 
 

@@ -15,6 +15,7 @@ Why each of the other nodes rejects the pod is left to the report's table of nod
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final
@@ -54,6 +55,9 @@ _GENERIC_REQUIREMENT_NAMES: Final[dict[str, str]] = {
     CauseCode.POD_AFFINITY: "the pod affinity",
 }
 _COMPARISON_CODES: Final = ("ChangedValue", "PoolComparison", "Comparison")
+_TAINT_OR_LABEL: Final = re.compile(r"/spec/taints/\d+|/metadata/labels/.+")
+_SHORTAGE_LEADS: Final = ("Growth", "LowPriority", "Strategy", "UnstartedNeighbors")
+"""The leads whose own words say which resource is short."""
 
 
 class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
@@ -149,7 +153,7 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         """Yield the facts below the headline, starting with those of the lead."""
         lead = self.lead
         if self.main.cause.code in SHORTAGES and not self._states_amounts:
-            yield Remark(self.main.cause.code, self.symptom_text())
+            yield Remark(self.main.cause.code, self.symptom_text(), is_aside=self._is_shortage_told_twice)
         if lead and not lead.stated_change:  # The headline has the change already.
             yield lead
         blames_one_field = self._has_changed_setting or (lead is not None and lead.code in _COMPARISON_CODES)
@@ -159,7 +163,21 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         for remark in remarks:
             if remark is not lead:
                 is_aside = remark.is_aside or (blames_one_field and remark in self.surroundings and not remark.hint)
+                is_aside |= remark.code == "TooFewNodes" and lead is not None and lead.code == "TooFewCompanions"
                 yield replace(remark, text=remark.text or remark.reason, is_aside=is_aside)
+
+    @property
+    def _is_shortage_told_twice(self) -> bool:
+        """Whether the headline has the shortage, and the table of nodes has all that the symptom would add."""
+        is_tabulated = set(self.main.nodes).issuperset(self.nodes.names) and not self.origin.demand
+        is_in_headline = self.lead is not None and self.lead.code in _SHORTAGE_LEADS
+        return is_tabulated and is_in_headline and self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+
+    def stated_changes(self) -> list[str]:
+        """Also return the taint or label that the headline calls new or lost."""
+        has = self.mismatches[0].has if self.lead and self.lead.code == "ChangedValue" else None
+        is_stated = has is not None and _TAINT_OR_LABEL.fullmatch(has.path)
+        return [*super().stated_changes(), *([has.path] if has and is_stated else [])]
 
     @property
     def _has_changed_setting(self) -> bool:

@@ -181,7 +181,9 @@ def _limit_range(refusal: Refusal) -> Wording:
     evidence = [_breach_sentence(subjects, breach) for breach, subjects in subjects_by_rule.items()]
     reason = f"in {titles_of(refusal.subjects)}, {detail.reason}"
     # The headline has the amounts of the first rule, so its error would say them once more.
-    asides = (refusal.quoted,) if len(subjects_by_rule) == 1 else ()
+    asides: tuple[str, ...] = (refusal.quoted,) if len(subjects_by_rule) == 1 else ()
+    if len(breaches) == 1 and not breaches[0].default_limit and breaches[0].subject in detail.reason:
+        asides += tuple(evidence)  # The headline names the container and the LimitRange too.
     return Wording(reason, (*evidence, refusal.quoted), detail.advice, asides=asides)
 
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Sequence
 from itertools import accumulate
 from typing import Final
 
+from kschedctl.objects.well_known import DOMAIN_NOUNS, HOSTNAME
+
 _MAX_NAMES: Final = 5
 _MAX_LIST_WIDTH: Final = 20
 _MAX_NAMES_WIDTH: Final = 120
@@ -54,6 +56,17 @@ def duration_rounded_up(seconds: float) -> str:
     unit = 3600 if seconds > 2 * 3600 else 60 if seconds > 60 else 1
     seconds -= unit / 20 if unit == 3600 else 0  # but a few minutes more are no seventh hour
     return duration_phrase(-(-seconds // unit) * unit)
+
+
+def same_domain_phrase(topology_key: str) -> str:
+    """Return `on the same node`, `in the same zone` or the like."""
+    preposition = "on" if topology_key == HOSTNAME else "in"
+    return f"{preposition} the same {DOMAIN_NOUNS.get(topology_key, topology_key)}"
+
+
+def no_replica_text(kind: str, name: str) -> str:
+    """Say that a workload would be down."""
+    return f"no replica of {kind} {name} would be running"
 
 
 def format_names(names: Sequence[str], max_names: int = _MAX_NAMES) -> str:

@@ -96,13 +96,17 @@ def format_request(resource: str, amount: int, *others: int) -> list[str]:
 
 
 def format_in_one_unit(resource: str, amounts: Sequence[int]) -> list[str]:
-    """Format the amounts of one table cell. Cpu has one unit, since `1 to 1500m` reads as 1m."""
+    """Format a request, and then the amounts that one table cell compares it with, as kubectl and a headline do.
+
+    Those amounts of cpu have one unit, since `1 to 1500m` reads as 1m. Beside them, a whole request is `2 cpu`.
+    """
     if resource != "cpu" or max(map(abs, amounts)) >= _SCIENTIFIC_THRESHOLD:
         return format_distinct_amounts(resource, amounts)
-    has_small_amount = any(0 < amount < 1000 and amount % 100 for amount in amounts)  # kubectl never prints 0.271
-    if amounts[0] % 1000 or has_small_amount:
-        return [f"{amount}m" if amount else "0" for amount in amounts]
-    return [f"{Decimal(amount) / 1000:f}" for amount in amounts]
+    if not any(amount % 1000 for amount in amounts):
+        return [str(amount // 1000) for amount in amounts]
+    request, *others = amounts
+    request_text = f"{request}m" if request % 1000 else f"{request // 1000} cpu"
+    return [request_text, *(f"{amount}m" if amount else "0" for amount in others)]
 
 
 def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:

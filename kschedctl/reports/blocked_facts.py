@@ -66,6 +66,7 @@ class RevisionDifference(ReportObject, frozen=True):
     setting: Annotated[str, doc("The setting in words.")]
     old: Annotated[str, doc("Its value in an old pod. Empty if it is not set.")]
     template: Annotated[str, doc("Its value in the template. Empty if it is not set.")]
+    path: Annotated[str, doc("The JSON Pointer of its field in the workload. Empty in older reports.")] = ""
 
 
 class EvictionObstacles(ReportObject, frozen=True):

@@ -25,6 +25,7 @@ _MAX_CAUSES: Final = 2
 _SIDES: Final = 2
 _REPLICAS: Final = "/spec/replicas"
 BEFORE_RELEASE: Final = ("the cluster", "the base revision")
+RUNNING_REVISION: Final = "the running revision"
 _MAX_VALUE_LENGTH: Final = 48
 _EMPTY_IF_UNKNOWN: Final = ("source", "label", "side")
 
@@ -201,7 +202,7 @@ def _changed_item(setting: Setting) -> tuple[str, ...]:
 def _addition(label: str, setting: Setting) -> str:
     """Name what is new. The value of a container is YAML in flow style, which may be cut off after its name."""
     if (noun := {"containers": "container", "initContainers": "init container"}.get(label)) is None:
-        return f"the setting {label}"
+        return f"the {label}" if label.startswith(("taint ", "label ")) else f"the setting {label}"
     name = re.match(r"\[?\{name: ([-a-z0-9]+)[,}]", setting.value or "")
     return f"the {noun} {name[1]}" if name else f"a new {noun}"
 
@@ -229,15 +230,20 @@ def change_sentences(blocked: Sequence[Blocked], caveats: Iterable[Caveat] = ())
     A change is left out if `since_sentences` states it for the same `caveats`.
     """
     stated = {(setting.object, _change_key(setting)) for setting in _stated_changes(_blaming_notes(caveats))}
-    changed = [setting for entry in blocked[:1] for setting in entry.cause.settings if setting.source]
-    return [
-        _change_sentence(setting, names_owner=setting.object != blocked[0].workload)
-        for setting in changed[:1]
-        if _has_short_history(setting)
-        and not _is_taint_of_condition(setting)
-        and (setting.object, _change_key(setting)) not in stated
-        and not setting.path.endswith(tuple(blocked[0].cause.stated_changes))
-    ]
+    setting = stated_change(blocked[0]) if blocked else None
+    if (
+        setting is None
+        or (setting.object, _change_key(setting)) in stated
+        or setting.path.endswith(tuple(blocked[0].cause.stated_changes))
+    ):
+        return []
+    return [_change_sentence(setting, names_owner=setting.object != blocked[0].workload)]
+
+
+def stated_change(entry: Blocked) -> Setting | None:
+    """Return the changed field that a screen gives in words, be it in the headline, the evidence or the step."""
+    setting = next((setting for setting in entry.cause.settings if setting.source), None)
+    return setting if setting and _has_short_history(setting) and not _is_taint_of_condition(setting) else None
 
 
 def _is_taint_of_condition(setting: Setting) -> bool:
@@ -277,18 +283,24 @@ def _has_short_history(setting: Setting) -> bool:
 
 def _change_sentence(setting: Setting, *, names_owner: bool = True) -> str:
     label = setting.label or _subject(setting)
-    if names_owner and setting.path and (owner := setting.object):
-        label += f" of {owner.kind} {key_of_named(owner).full_name}"
+    owner = setting.object if names_owner and setting.path else None
+    owner_title = f"{owner.kind} {key_of_named(owner).full_name}" if owner else ""
+    if owner and setting.source == WITNESSES and setting.before == "" and _has_short_history(setting):
+        return f"{owner_title} got {_addition(label, setting)} only after the running pods were created."
+    if owner:
+        label += f" of {owner_title}"
     if not (setting.path and _has_short_history(setting)):
         return as_sentence(_change_text(label, setting))
     is_release = setting.source in BEFORE_RELEASE
     if setting.source == WITNESSES:
-        earlier = f'used to be "{setting.before}"' if setting.before else "is new"
-        return f"Running pods show that the {label.removeprefix('the ')} {earlier}."
-    if (is_release or setting.source == "the running revision") and not setting.before:
+        earlier = f'"{setting.before}"' if setting.before else "not set"
+        return f"When the running pods were scheduled, {label} was {earlier}."
+    if (is_release or setting.source == RUNNING_REVISION) and not setting.before:
         return f"The new version adds {_addition(label, setting)}."
-    if is_release and setting.value == "":
+    if (is_release or setting.source == RUNNING_REVISION) and setting.value == "":
         return f"The new version removes {label}, which was {setting.before}."
+    if setting.source == RUNNING_REVISION and setting.value and len(setting.value) <= _MAX_VALUE_LENGTH:
+        return f"The new version changes {label} from {setting.before} to {setting.value}."
     time = "before this change" if is_release else f"in {setting.source}"
     if not setting.value or len(setting.value) > _MAX_VALUE_LENGTH:
         return as_sentence(f"{time}, {label} was {setting.before or 'not set'}")

@@ -88,11 +88,13 @@ def failed_job_wording(record: Record, evictions: Iterable[PastEviction]) -> Wor
     is_disrupted = any("Evicted" not in each.evictor.status_reasons for each in own_evictions)
     if is_disrupted and record.reason == "BackoffLimitExceeded":
         advice = "Recreate the Job with a podFailurePolicy that ignores DisruptionTarget, if its work can be repeated"
+    ending = f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods."
     return Wording(
         _JOB_FAILURES.get(record.reason, "the Job has failed"),
-        (*evicted[:1], f"Job {record.subject.name} has ended with {record.reason}, and creates no more pods."),
+        (*evicted[:1], ending),
         advice,
         (describe_command(*record.subject),),
+        asides=(ending,) if record.reason in _JOB_FAILURES else (),
     )
 
 

@@ -266,7 +266,7 @@ def _heat_cell(cell: HeatCell | None) -> str:
 def _render_node_names(node_names: NodeNames) -> str:
     shown_names = [escape_markdown(name + suffix) for name, suffix in node_names.entries[:_MAX_NODES]]
     omitted_count = len(node_names.entries) - len(shown_names)
-    return ", ".join(shown_names) + (f" +{omitted_count}" if omitted_count else "")
+    return ", ".join(shown_names) + (f" and {omitted_count} more" if omitted_count else "")
 
 
 def _reasons(reasons: ReasonsTable) -> str:

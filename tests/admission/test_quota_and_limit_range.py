@@ -77,9 +77,9 @@ _BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
     ("quota", "why"),
     [
         pytest.param(
-            _quota(requests_cpu="2"), "caps requests.cpu at 2, with 2 used, and a new pod needs 1", id="requests"
+            _quota(requests_cpu="2"), "caps requests.cpu at 2, but usage would rise from 0 to 3", id="requests"
         ),
-        pytest.param(_quota(pods="2"), "is full, with 2 of 2 pods used", id="pods"),
+        pytest.param(_quota(pods="2"), "caps pods at 2, but usage would rise from 0 to 3", id="pods"),
     ],
 )
 def test_replicas_over_resource_quota_are_not_created(run, effects, quota, why):

@@ -64,7 +64,7 @@ def test_change_that_looks_meant_is_named_and_gets_nodes_first(report_for):
 def test_output_says_what_changed(in_tmp_path):
     write_list("c.json", [*NODES, *rolling_out(with_cpu("600m"), with_cpu("600"))])
     text = " ".join(cli.run("explain", "-c", "c.json").stdout.split())
-    assert all(part in text for part in ("resources.requests.cpu", "was 600m", "the running revision"))
+    assert all(part in text for part in ("resources.requests.cpu", "from 600m to 600", "new version"))
 
 
 def test_running_pods_show_a_label_that_their_node_has_lost(report_for):

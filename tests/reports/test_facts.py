@@ -57,7 +57,7 @@ def test_each_node_is_in_one_row_with_all_its_reasons(case):
         (["a2"], "other", {"InsufficientResource", "NodeSelector"}),
         (["c1", "c2"], "reserved", {"UntoleratedTaint"}),
     ]
-    assert ["1.5 allocatable" in str(row) for row in rows] == [False, False, True, False]
+    assert ["1500m allocatable" in str(row) for row in rows] == [False, False, True, False]
 
 
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])

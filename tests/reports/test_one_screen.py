@@ -121,4 +121,4 @@ def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_m
 
     assert {too_large["workload"], short["workload"]} == {"shop/ReplicaSet/llm", None}
     assert too_large["cause"] != short["cause"]
-    assert re.search(r"shop/a \+1 +2 +its nodes lack memory", causes)
+    assert re.search(r"shop/a and 1 more +2 +its nodes lack memory", causes)

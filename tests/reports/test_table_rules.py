@@ -59,9 +59,11 @@ def test_node_group_has_the_name_of_its_pool(group, title):
     assert group_title(group, [NamedNode("gke-prod-large-3f2a9c1d-x7k2", "large", "us-a")]) == title
 
 
-@pytest.mark.parametrize(("amounts", "texts"), [((3000, 1000, 1500), "3 1 1.5"), ((500, 0, 2000), "500m 0 2000m")])
+@pytest.mark.parametrize(
+    ("amounts", "texts"), [((3000, 1000, 1500), "3 cpu, 1000m, 1500m"), ((500, 0, 2000), "500m, 0, 2000m")]
+)
 def test_cell_has_one_unit(amounts, texts):
-    assert format_in_one_unit("cpu", amounts) == texts.split()
+    assert format_in_one_unit("cpu", amounts) == texts.split(", ")
 
 
 @pytest.mark.parametrize(

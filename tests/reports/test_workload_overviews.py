@@ -59,7 +59,7 @@ def test_rows_total_and_json_agree(command, seed):
     listed = []
     for row in rows:
         members = [entry for entry in report["blocked"] if is_true_of(row, entry, report)]
-        names, _, more = row["Workloads"].partition(" +")
+        names, _, more = row["Workloads"].removesuffix(" more").partition(" and ")
         assert set(names.split(", ")) <= {f"{m.NAMESPACE}/{entry['workload']['name']}" for entry in members}
         assert len(names.split(", ")) + int(more or 0) == len(members)
         assert int((row.get("Pods") or row["Pending"]).split()[0]) == sum(entry["pods"] for entry in members)

@@ -150,7 +150,7 @@ def test_pod_with_node_name_bypasses_the_scheduler() -> None:
         refused = trial.place(pod("large", "n1", cpu="1"))
         assert (refused.node, refused.message) == (
             None,
-            "OutOfcpu: Insufficient cpu: requests 1, 0.5 of 2 free",
+            "OutOfcpu: Insufficient cpu: requests 1 cpu, 500m of 2000m free",
         )
         assert trial.place(pod("lost", "n9")).message == "NodeNotFound: node n9 is not in the cluster"
 

@@ -93,7 +93,7 @@ def test_tables_are_aligned_escaped_and_truncated():
         "| a\\_b | N | Nodes | Used |\n"
         "| --- | ---: | --- | --- |\n"
         "| **x\\|y** | 1 | n1:2, n2 | 50 % |\n"
-        f"| z | 0 | {', '.join(f'n{i}' for i in range(20))} +5 | - |\n"
+        f"| z | 0 | {', '.join(f'n{i}' for i in range(20))} and 5 more | - |\n"
         "| +1 |  |  |  |",
         "one\\_note\n",
     ]

@@ -17,7 +17,7 @@ from kschedctl.causes.last_resorts import OTHER_ZONE
 from kschedctl.causes.naming import pools_scope
 from kschedctl.causes.steps.candidate import LastResort
 from kschedctl.objects.node import is_unreachable
-from kschedctl.objects.phrases import count_of_total, format_names, join_with_or
+from kschedctl.objects.phrases import count_of_total, format_names, join_with_or, no_replica_text
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -58,7 +58,7 @@ class LostZone(ComparisonCause, frozen=True, kw_only=True):
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""
         if not self.names_fault:
-            yield Remark("LostZone", f"no node outside {self.zones} matches")
+            yield Remark("LostZone", f"no node outside {self.zones} matches", is_aside=True)  # the headline implies it
 
     def hint(self) -> str:
         """See `BlockCause.hint`."""
@@ -171,7 +171,7 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
         1 for row in node_rows if cluster.present.mask[row] and not is_unreachable(cluster.nodes.objects[row])
     )
     if running == 0:
-        yield Remark("RemainingReplicas", f"no replica of {owner.kind} {owner.name} would be running")
+        yield Remark("RemainingReplicas", no_replica_text(owner.kind, owner.name))
         return
     total = desired_replicas(workload)
     text = f"{owner.kind} {owner.name} keeps {count_of_total(running, total, 'replica')}"

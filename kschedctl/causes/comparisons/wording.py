@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.naming import found_label, kubectl_command, requirement_text, title
+from kschedctl.causes.naming import found_label, kubectl_command, listed, requirement_text, title
 from kschedctl.causes.owners import SettingOwners
 from kschedctl.causes.rejection import FilterRejection
 from kschedctl.causes.resources.lost_devices import lost_devices
@@ -28,7 +28,6 @@ from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.objects.json_patch import pointer, pointer_tokens, to_document, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch
 from kschedctl.objects.node import Taint
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import is_similar
@@ -302,11 +301,11 @@ class _MismatchWording:
             subject = f"the toleration of {title(needs.object)}" if needs.object else "its toleration"
             return f"{subject} is for {_tolerated_text(toleration, str(field))}, but {holder} has the taint {taint}"
         subject = "it" if needs.object and needs.object.kind == "RuntimeClass" else _subject(needs)
-        text = f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
         tainted_nodes = [node.name for node in self._facts.session.cluster.nodes.objects if taint in node.spec.taints]
         if has.object and has.object.name in tainted_nodes and tainted_nodes[1:]:
-            text += f" and {plural(len(tainted_nodes) - 1, 'other node')}"
-        return text
+            others = [name for name in tainted_nodes if name != has.object.name]
+            holder = f"nodes {listed([has.object.name, *others], 2)}"
+        return f"{subject} does not tolerate the {'new taint' if has.source else 'taint'} {taint} on {holder}"
 
     def _resource_text(self, has: Setting, holder: str) -> str:
         """Word a resource that a node offers under a similar name, or no longer offers. Otherwise, say nothing."""

@@ -431,8 +431,10 @@ def _recorded_refusal(facts: PodFacts) -> Iterator[Offer]:
     groups = [reason.pool for reason in facts.pools.unknown]
     if not groups:
         return
-    reason = "Cluster Autoscaler declined to add a node, although a node group is empty"
-    yield Remark("ScaleUpDeclined", "", _declaration_hint(groups, facts.demands), reason=reason)
+    empty = f"node groups {listed(groups, 2)} are" if groups[1:] else f"node group {groups[0]} is"
+    reason = f"Cluster Autoscaler declined to add a node, although {empty} at 0 nodes"
+    guess = "the autoscaler may not know which labels and resources the nodes of an empty group would have"
+    yield Remark("ScaleUpDeclined", guess, _declaration_hint(groups, facts.demands), reason=reason)
     yield replace(facts.symptom, code="NodePool", names_fault=True, rules_out=NODE_CHANGES, after_hint="")
 
 

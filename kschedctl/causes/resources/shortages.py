@@ -107,6 +107,8 @@ def _defaulted_request_origins(resource: str, pod: AdmittedPod, objects: ObjectS
             demand = "its request defaults to its limit of"
         elif _is_most_of_request(to_resource_units(resource, amount), resource, pod.spec):
             demand = "a limit becomes its request, so it needs"
+        if demand:  # It states the rule.
+            text = f"container {name} sets resources.limits.{resource}, but no request"
         yield Origin(
             remarks=(Remark("DefaultRequest", text),),
             hint=f"Set resources.requests.{resource} on container {name} to what it needs",

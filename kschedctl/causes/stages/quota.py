@@ -29,7 +29,7 @@ from kschedctl.objects.core import LimitRange
 from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
-from kschedctl.objects.quantity import ZERO
+from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import format_distinct_amounts, format_quantity
 from kschedctl.objects.wording import Wording, describe_command
@@ -59,6 +59,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         side_issues: The sentences of `background` that the default view leaves out, since they change nothing.
         too_large: The resource of which no node has enough for one pod, so that no quota helps.
         states_growth: Whether `background` gives the earlier number of replicas.
+        used_today: The usage in the input of the first exceeded limit, if simulated pods have added to it since.
         own_limit: The advice to replace a LimitRange default, if that makes a higher quota unnecessary.
         unstarted: The remark on pods that cannot start, if the quota would be enough without them.
         surplus: The remark on a StatefulSet's surplus pods, if the quota would be enough without them.
@@ -72,6 +73,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
     side_issues: tuple[str, ...] = ()
     too_large: str = ""
     states_growth: bool = False
+    used_today: Quantity | None = None
     own_limit: Wording | None = None
     unstarted: Remark | None = None
     surplus: Remark | None = None
@@ -109,13 +111,14 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 overhead = overhead_evidence(totals[0].name, spec)
                 background += overhead
                 side_issues += overhead if is_overdrawn or too_large else ()
+        used_today = None
         if shortages and not (too_large or holds_no_pod):
             if _counts_pods_of_failed_node(shortages[0], entry, cluster):
                 background.append(
                     f"The pods of an unreachable node count for {STORED_PODS} until its Node is deleted."
                 )
             else:
-                background += self._usage_today(shortages[0], cluster)
+                used_today = self._usage_today(shortages[0], cluster)
         states_growth = not too_large and any(remark.code == "Growth" for remark in demand)
         cause = replace(
             cause,
@@ -124,6 +127,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
             side_issues=tuple(side_issues),
             too_large=too_large,
             states_growth=states_growth,
+            used_today=used_today,
         )
         if too_large:
             return cause
@@ -157,16 +161,16 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         background = (as_sentence(remark.text), *self.background)
         return replace(self, unstarted=remark, background=background, fix_order=FixOrder.HINT_THEN_TESTED)
 
-    def _usage_today(self, limit: QuotaShortage, cluster: SettledState) -> Iterator[str]:
-        """Give the usage in the input, if the simulation has added to it before the quota refused a pod."""
+    def _usage_today(self, limit: QuotaShortage, cluster: SettledState) -> Quantity | None:
+        """Return the usage in the input, if the simulation has added to it before the quota refused a pod."""
         if cluster.result is None:
-            return
+            return None
         ledger = cluster.result.base_session.quotas
         for quota in ledger.quotas_in(self.workload.namespace):
             used = ledger.used(quota).get(limit.name, limit.used)
             if workload_key(quota) == self.reason.blocker and used < limit.used:
-                amount = format_quantity(limit.name, str(used))
-                yield f"The usage is {amount} today, and the rest comes from simulated pods."
+                return used
+        return None
 
     def _with_remaining_pods(self, entry: BlockedWorkload, cluster: SettledState) -> Self:
         """Return a copy whose advice also covers the pods that the workload's rollout has not requested yet."""
@@ -245,13 +249,20 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         headline_limit = next(
             (limit for limit in shortages if limit.name == f"requests.{self.too_large}"), shortages[0]
         )
+        headline = quota_shortage_text(self._quota_title, headline_limit)
+        # What is used when the quota refuses a simulated pod is a figure that the reader finds nowhere.
+        used_today = None if self.surplus else self.used_today
         other_limits = []
         asides = []  # The default view omits the total, because the advice already has the needed amount.
         for limit in totals:
             hard, used, requested = limit.formatted_amounts
             if limit.name != headline_limit.name:
-                other_limits.append(f"The quota also caps {limit.name} at {hard}, with {used} used.")
-            elif limit.requested != headline_limit.requested:
+                usage = f"with {used} used" if used_today is None else "which the new pods would exceed too"
+                other_limits.append(f"The quota also caps {limit.name} at {hard}, {usage}.")
+                continue
+            if used_today is not None:
+                headline = _rising_usage_text(self._quota_title, limit, used_today)
+            if limit.requested != headline_limit.requested:
                 asides.append(f"Together, the rejected pods need {requested} more.")
         advice = increase_advice(
             self._quota_title, {limit.name: str(limit.used + limit.requested) for limit in totals}
@@ -261,7 +272,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
                 f"Lower the {self.too_large} request. If it is right, the pod needs a larger node and a higher quota"
             )
         return Wording(
-            quota_shortage_text(self._quota_title, headline_limit),
+            headline,
             (*self.background, *asides, *other_limits),
             advice,
             asides=(*asides, *self.side_issues),
@@ -278,7 +289,7 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         is_long_list = len(names) > 2
         containers = self.reason.unset_in or "a container"
         advice = f"Set {'those fields' if is_long_list else fields} on every container and init container"
-        evidence: tuple[str, ...] = ("Every container must set that, even if the quota is not used up.",)
+        evidence: tuple[str, ...] = ("Such a quota rejects these pods even if it is not used up.",)
         if container := self._injected_container or self._injected_sidecar():
             containers = f"the injected container {container}"
             evidence = self.reason.wording.evidence[:1] if self.reason.wording else evidence
@@ -337,6 +348,16 @@ class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
         """See `BlockCause.hint_commands`."""
         advice = self._holders or self.own_limit
         return list(advice.commands) if advice else super().hint_commands()
+
+
+def _rising_usage_text(quota_title: str, total: QuotaShortage, used_today: Quantity) -> str:
+    """Compare a limit with the usage of today, and with the usage if all new pods were admitted."""
+    amounts = (total.hard, used_today, total.used + total.requested)
+    if total.name.endswith(("memory", "storage")):  # A sum of quantities has an odd unit, such as 38400Mi.
+        hard, today, needed = format_distinct_amounts("memory", [amount.value() for amount in amounts])
+    else:
+        hard, today, needed = (format_quantity(total.name, str(amount)) for amount in amounts)
+    return f"{quota_title} caps {total.name} at {hard}, but usage would rise from {today} to {needed}"
 
 
 def causes_with_unstarted_pods(result: SimulationResult) -> dict[WorkloadKey, QuotaExceeded]:

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.causes.base import Remark
-from kschedctl.causes.facts import MISPLACED_VOLUME, FailedAttempt
+from kschedctl.causes.facts import MISPLACED_VOLUME, FailedAttempt, Origin
 from kschedctl.causes.naming import kubectl_command
-from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.reasons import ReasonGroup, only_rejected_by
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
@@ -36,15 +36,34 @@ def misplaced_volume(attempt: FailedAttempt) -> Iterator[Remark]:
             f"Replace StorageClass {name} with one that has volumeBindingMode: WaitForFirstConsumer. "
             f"Then, if its volume is still empty, recreate PVC {reason.cause.name} and the pending pod"
         )
+        location = f"{origin.demand}. The pod has never run, so the volume is probably empty"
+        result = "has put its volume where the pod cannot run"
+        if other := _conflicting_volume(reason, attempt):
+            location = (
+                f"{origin.demand}, but {other.demand}. "
+                f"The pod has never run, so PVC {reason.cause.name} is probably empty"
+            )
+            result = "no node can reach both of the pod's volumes"
         yield Remark(
             MISPLACED_VOLUME,
-            f"{origin.demand}. The pod has never run, so the volume is probably empty",
+            location,
             hint,
             settings=(Setting(object=NamedObject(kind="StorageClass", name=name), path="/volumeBindingMode"),),
             commands=(kubectl_command("get", "storageclass", name, "-o", "yaml"),),
-            reason=f"StorageClass {name} binds in Immediate mode, and has put its volume where the pod cannot run",
+            reason=f"StorageClass {name} binds in Immediate mode, and {result}",
         )
         return
+
+
+def _conflicting_volume(reason: ReasonGroup, attempt: FailedAttempt) -> Origin | None:
+    """Return another volume of the pod that rules out all the nodes which the volume of `reason` leaves."""
+    remaining_nodes = set(attempt.narrowing.all_nodes).difference(reason.nodes)
+    for other in attempt.reasons:
+        origin = attempt.origins.by_cause.get(other.cause)
+        is_other_volume = origin is not None and origin.bound_claim not in ("", reason.cause.name)
+        if is_other_volume and remaining_nodes and remaining_nodes.issubset(other.nodes):
+            return origin
+    return None
 
 
 def was_created_with_pod(claim_name: str, attempt: FailedAttempt) -> bool:

@@ -151,6 +151,8 @@ def _storage_class_origin(claim: PersistentVolumeClaim, trace: ClaimTrace, objec
             if class_name
             else "has no StorageClass and no matching PV"
         )
+        if claim.spec.storage_class_name == "" and not class_name:
+            problem = 'sets storageClassName: "", which turns off dynamic provisioning, and no PV matches it'
         hint = _class_advice(claim, objects)
         if missing_default := missing_default_texts(claim, objects):
             problem = f"sets no storageClassName, and {missing_default.clause}"

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import short_title, title_of
-from kschedctl.reports.blocked_facts import NodeUnderWay, PodsInState, WorkloadFacts
+from kschedctl.reports.blocked_facts import NodeUnderWay, PodsInState, RevisionDifference, WorkloadFacts
+from kschedctl.reports.diagnostic.repeats import telling_records, unstated_differences
 from kschedctl.reports.diagnostic.subject import Answer, short_name
 from kschedctl.reports.facts.nodes import filter_table, worded_rows
 from kschedctl.reports.facts.pools import group_title
@@ -23,6 +24,7 @@ from kschedctl.reports.model import Blocked
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_DIFFERENCES: Final = 2
+_MAX_NODE_NAMES: Final = 2
 
 
 def with_fact_tables(
@@ -38,8 +40,10 @@ def with_fact_tables(
         tables = [
             _evictions_table(answer.blocked),
             _new_nodes_table(facts, refusals, document.nodes, is_screen=is_screen),
-            _pods_table(facts, is_screen=is_screen),
-            records_table(records, evidence, is_screen=is_screen),
+            _pods_table(facts, unstated_differences(entry) if is_screen else facts.differences, is_screen=is_screen),
+            records_table(
+                telling_records(records, entry.cause) if is_screen else records, evidence, is_screen=is_screen
+            ),
         ]
         return [*_nodes_tables(entry, facts, is_screen=is_screen), *(table for table in tables if table.rows)]
 
@@ -74,7 +78,7 @@ def _nodes_tables(entry: Blocked, facts: WorkloadFacts, *, is_screen: bool) -> I
     codes = {reason.cause.code for row in facts.nodes for reason in row.reasons}
     if codes and not (is_screen and codes == {CauseCode.PVC_UNUSABLE}):  # No node has a part in that reason.
         is_sample = entry.workload.kind == "DaemonSet" and (entry.pods or 0) > sum(row.count for row in facts.nodes)
-        title = "why not for one of its pods" if is_sample else "why not"
+        title = "why not (one pod as an example)" if is_sample else "why not"
         yield filter_table(title, facts.nodes, short_name(facts.nodes_for) if facts.nodes_for else facts.nodes_for_pod)
 
 
@@ -149,25 +153,35 @@ def _difference_sentence(setting: str, old: str | None, new: str | None) -> str:
     return f"The new revision changes the {setting} from {old} to {new}."
 
 
-def _pods_table(facts: WorkloadFacts, *, is_screen: bool) -> Table:
+def _pods_table(facts: WorkloadFacts, differences: Sequence[RevisionDifference], *, is_screen: bool) -> Table:
     """A headline counts the ready and the pending pods, so a screen needs the table only for anything else."""
     has_old_pods = any(row.old_revision for row in facts.pods)
     is_counted = {row.state for row in facts.pods} <= {"Ready", "Pending"} or sum(row.count for row in facts.pods) < 2
     adds_facts = has_old_pods or not is_counted or len({row.workload for row in facts.pods}) > 1
+    # A screen leaves its width to the names of the pods that need a closer look. Only names tell workloads apart.
+    counts_ready_pods = is_screen and len({row.workload for row in facts.pods}) == 1
+
+    def pod_names(row: PodsInState) -> NodeNames:
+        is_counted = counts_ready_pods and row.state == "Ready" and row.count > 1
+        return _names(() if is_counted else row.pods, row.count, "pod")
+
+    def node_names(row: PodsInState) -> NodeNames:
+        return _names(() if is_screen and row.node_count > _MAX_NODE_NAMES else row.nodes, row.node_count, "node")
+
     table = TableBuilder(facts.pods if adds_facts or not is_screen else [])
-    table.add(Column("pods now", CellKind.NAMES), lambda row: _names(row.pods, row.count, "pod"))
+    table.add(Column("pods now", CellKind.NAMES), pod_names)
     table.add(Column("revision", CellKind.NAME), _revision_text, when=has_old_pods)
     table.add(
         Column("state", CellKind.NAME),
         lambda row: TonedCell(row.state, Tone.PLAIN if row.state == "Ready" else Tone.MIXED),
     )
-    table.add(Column("nodes", CellKind.NAMES), lambda row: _names(row.nodes, row.node_count, "node"))
+    table.add(Column("nodes", CellKind.NAMES), node_names)
     table.add(
         Column("zones", CellKind.NAME),
         lambda row: f"{len(row.zones)} zones" if is_screen and row.zones[1:] else ", ".join(row.zones),
         when=any(row.zones for row in facts.pods),
     )
-    notes = [_difference_sentence(each.setting, each.old, each.template) for each in facts.differences]
-    if is_screen and (omitted := facts.differences[_MAX_DIFFERENCES:]):
+    notes = [_difference_sentence(each.setting, each.old, each.template) for each in differences]
+    if is_screen and (omitted := differences[_MAX_DIFFERENCES:]):
         notes[_MAX_DIFFERENCES:] = [f"They also differ in {format_names([each.setting for each in omitted])}."]
     return Table(table.columns, table.rows, "row", FACT_ROW_LIMITS, notes)

@@ -13,6 +13,7 @@ from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause_settings import BEFORE_RELEASE, change_sentences, setting_rows, since_sentences
 from kschedctl.reports.diagnostic.causes import StatedCause, other_workloads, stated_causes
 from kschedctl.reports.diagnostic.next_step import step_of_fix
+from kschedctl.reports.diagnostic.repeats import quoting_sentences
 from kschedctl.reports.diagnostic.subject import Answer, OverviewForm, ScreenSubject, predicted_state, short_name
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.reports.layout.diagnostic import Diagnostic, NextStep, Statement, StepAction
@@ -34,14 +35,15 @@ def failure_diagnostic(subject: ScreenSubject, answer: Answer) -> tuple[str, Dia
     fixes = answer.shown_fixes
     since = since_sentences(answer.caveats)  # the user has asked for these, so no screen leaves them out
     changes = _history(first, fixes, answer.caveats)
-    evidence = [sentence for sentence in statement.evidence if sentence not in first.asides]
+    evidence = [*changes, *(sentence for sentence in statement.evidence if sentence not in first.asides)]
+    repeats = quoting_sentences(first.entries[0], evidence) if first.entries else []
     return headline, Diagnostic(
-        evidence=[*changes, *evidence, *subject.evidence],
+        evidence=[*(sentence for sentence in evidence if sentence not in repeats), *subject.evidence],
         warnings=[*since, *statement.scope],
         steps=_steps(first, fixes, subject, answer),
         other_causes=[_with_own_step(cause, first, fixes) for cause in others],
         details=[
-            *(("context", sentence) for sentence in first.asides),
+            *(("context", sentence) for sentence in (*first.asides, *repeats)),
             *setting_rows(answer.blocked),
         ],
         awaits_nodes=awaits_nodes,

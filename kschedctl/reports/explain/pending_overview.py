@@ -37,8 +37,8 @@ class PodOutcome(Struct, frozen=True):
 
     @property
     def pods_text(self) -> str:
-        """The first pod and the count of others: `default/web-1 +41`."""
-        return self.pod if self.pods == 1 else f"{self.pod} +{self.pods - 1}"
+        """The first pod and the count of others: `default/web-1 and 41 more`."""
+        return self.pod if self.pods == 1 else f"{self.pod} and {self.pods - 1} more"
 
 
 class MainReason(Struct, frozen=True):

@@ -37,7 +37,7 @@ def pod_title(pod: PodSummary) -> str:
 def pod_label(pod: PodSummary) -> str:
     """Name the evaluated pod in a table."""
     if (workload := pod.workload) is None:
-        return f"{pod.full_name} +{len(pod.equal_pods)}" if pod.equal_pods else pod.full_name
+        return f"{pod.full_name} and {len(pod.equal_pods)} more" if pod.equal_pods else pod.full_name
     label = f"{pod.namespace}/{workload.kind}/{workload.name}"
     return f"{label} ({workload.role})" if workload.role else label
 

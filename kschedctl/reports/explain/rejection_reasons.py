@@ -10,7 +10,7 @@ import numpy as np
 from msgspec import Struct, field
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, same_domain_phrase
 from kschedctl.objects.units import format_in_one_unit, format_resource_amount
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.reports.layout.node_names import natural_key
@@ -21,6 +21,10 @@ from kschedctl.whatif.own_nodes import marks_foreign_node, marks_out_of_service
 
 _MAX_FOUND: Final = 4
 _MAX_DOMAINS: Final = 3
+_ANTI_AFFINITIES: Final[dict[str, str]] = {
+    CauseCode.POD_ANTI_AFFINITY: "Pod anti-affinity to",
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: "Anti-affinity of",
+}
 
 
 class _ReasonAccumulator(Struct):
@@ -101,14 +105,26 @@ def _comparison(details: Sequence[FailureDetail], node_count: int) -> str:
         return f"PVC {first.cause.name} is only reachable {first.found[0]}"
     pods = {f"{detail.cause.namespace}/{detail.cause.name}" for detail in details if detail.cause.kind == "Pod"}
     if pods and first.cause.code != CauseCode.DEVICES:  # The text for devices names their holders, and says more.
-        return f"{short_text(subject, first.cause)}: {format_names(sorted(pods, key=natural_key))}"
+        names = format_names(sorted(pods, key=natural_key))
+        if rule := _ANTI_AFFINITIES.get(first.cause.code):
+            return f"{rule} {'pods' if len(pods) > 1 else 'pod'} {names} {same_domain_phrase(first.cause.key)}"
+        return f"{short_text(subject, first.cause)}: {names}"
     if first.cause.code in (CauseCode.SPREAD_SKEW, CauseCode.SPREAD_MIN_DOMAINS) and first.found:
         return f"{subject}. Matching pods: {_pods_per_domain(details)}"
     if found := {phrase for detail in details for phrase in detail.found}:
-        phrases = sorted(found, key=natural_key)
-        rest = f"; and {len(phrases) - _MAX_FOUND:,} more" if phrases[_MAX_FOUND:] else ""
-        return f"{subject}: found {'; '.join(phrases[:_MAX_FOUND])}{rest}"
+        phrases = _with_key_once(sorted(found, key=natural_key), first.cause.key)
+        rest = f", and {len(phrases) - _MAX_FOUND:,} more" if phrases[_MAX_FOUND:] else ""
+        return f"{subject}: found {', or '.join(phrases[:_MAX_FOUND])}{rest}"
     return _reason_text(subject, details, node_count)
+
+
+def _with_key_once(phrases: Sequence[str], key: str) -> Sequence[str]:
+    """Join several values of one label, which the requirement has just named: `the values a, b`."""
+    values = [phrase.removeprefix(f"{key}=") for phrase in phrases if phrase.startswith(f"{key}=")]
+    others = [phrase for phrase in phrases if not phrase.startswith(f"{key}=")]
+    if len(values) < 2 or not all(values):
+        return phrases
+    return [f"the values {format_names(values, _MAX_FOUND)}", *others]
 
 
 def _pods_per_domain(details: Sequence[FailureDetail]) -> str:
@@ -220,7 +236,7 @@ def _reason_text(subject: str, details: Sequence[FailureDetail], node_count: int
 
 
 def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: int) -> str:
-    """Summarize a shortage across nodes: `Insufficient cpu: requests 4, 1.2 to 3.1 free`."""
+    """Summarize a shortage across nodes: `Insufficient cpu: requests 4, but each node has 1 to 3 free`."""
     requested_amount = max(detail.needs or 0 for detail in details)
     allocatable_amounts = [detail.total for detail in details if detail.total is not None]
     cause = details[0].cause
@@ -243,6 +259,8 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
         if min(allocatable_amounts) < max(allocatable_amounts):
             return f"{message_prefix} {request_text}, none free ({sizes} per node)"
         return f"{message_prefix} {request_text}, 0 of {sizes} free"
+    if " to " in range_phrase:  # Three figures in a row would read as a list.
+        return f"{message_prefix} {request_text}, but each node has {range_phrase} free"
     return f"{message_prefix} {request_text}, {range_phrase} free"
 
 
@@ -258,6 +276,6 @@ def _request_and_range_texts(subject: str, requested_amount: int, amounts: Seque
 
 
 def range_text(subject: str, amounts: Sequence[int]) -> str:
-    """Format a range such as `1.2 to 3.1`, or one value if both ends round the same."""
+    """Format a range such as `1200m to 3100m`, or one value if both ends round the same."""
     min_text, max_text = (format_resource_amount(subject, amount) for amount in (min(amounts), max(amounts)))
     return min_text if min_text == max_text else f"{min_text} to {max_text}"

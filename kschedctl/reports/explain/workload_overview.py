@@ -147,7 +147,7 @@ def _names(row: WorkloadRow, max_names: int) -> str:
     names = list(
         {member.entry.workload: member.label or short_name(member.entry.workload) for member in row.members}.values()
     )
-    return ", ".join(names) if len(names) <= max_names else f"{names[0]} +{len(names) - 1:,}"
+    return ", ".join(names) if len(names) <= max_names else f"{names[0]} and {len(names) - 1:,} more"
 
 
 def _count_cell(row: WorkloadRow) -> TonedCell:

@@ -20,6 +20,7 @@ from kschedctl.whatif.own_nodes import marks_foreign_node
 
 _MAX_TAINTS: Final = 4
 _MAX_RULE_LENGTH: Final = 80
+_MAX_REPEATED_LENGTH: Final = 56
 _EXCLUDING_CODES: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 
 
@@ -83,11 +84,17 @@ def worded_rows(rows: Sequence[RejectingNodes]) -> Iterator[NodesRow]:
             continue
         short_lines = [_repeated(each) if each.text in stated else each.text for each in row.reasons]
         stated.update(() if rules and are_many else lines)
-        location = []
-        if row.zones and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in row.reasons):
-            location = [f"{'These nodes are' if row.count > 1 else 'The node is'} in {format_names(row.zones)}"]
-        screen_lines = [*dict.fromkeys(short_lines), *location]
-        yield NodesRow(row.nodes, [*lines, *location], row.count, screen_lines, row.standing == "own", rules)
+        screen_lines = list(dict.fromkeys(_with_location(short_lines, row)))
+        yield NodesRow(row.nodes, _with_location(lines, row), row.count, screen_lines, row.standing == "own", rules)
+
+
+def _with_location(lines: list[str], row: RejectingNodes) -> list[str]:
+    """Add the zones of the nodes right after the last reason about a volume's location. Each reason has one line."""
+    ends = [end for end, reason in enumerate(row.reasons, 1) if reason.cause.code == CauseCode.VOLUME_TOPOLOGY]
+    if not (ends and row.zones):
+        return lines
+    location = f"{'These nodes are' if row.count > 1 else 'The node is'} in {format_names(row.zones)}"
+    return [*lines[: ends[-1]], location, *lines[ends[-1] :]]
 
 
 def _excluding_rules(row: RejectingNodes) -> list[str]:
@@ -102,7 +109,8 @@ def _excluding_rules(row: RejectingNodes) -> list[str]:
 
 
 def _repeated(reason: ComparedReason) -> str:
-    return min(reason.text, f"{short_text(reason.text, reason.cause)}, as above", key=len)
+    """Shorten a reason that an earlier row has given, so that it still reads by itself."""
+    return reason.text if len(reason.text) <= _MAX_REPEATED_LENGTH else short_text(reason.text, reason.cause)
 
 
 def _reservation(taints: Sequence[ComparedReason]) -> str:

@@ -10,6 +10,7 @@ from kschedctl.causes.base import named
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import lenient_selector, required_node_affinity
@@ -136,32 +137,42 @@ def revision_differences(key: WorkloadKey, store: Store) -> Iterator[RevisionDif
         return
     # A ReplicaSet has the old template, without what admission has added to its pods.
     owner = _controller(pod, store)
-    old = dict(_settings(owner.spec.template.spec if isinstance(owner, ReplicaSet) else pod.spec))
-    for setting, value in _settings(workload.spec.template.spec):
+    old_spec = owner.spec.template.spec if isinstance(owner, ReplicaSet) else pod.spec
+    old = {setting: value for setting, _, value in _settings(old_spec)}
+    for setting, path, value in _settings(workload.spec.template.spec):
         is_pin = key.kind == "DaemonSet" and setting == "required node affinity"
         if old.get(setting, "") != value and not is_pin:
-            yield RevisionDifference(setting, old.get(setting, ""), value)
+            yield RevisionDifference(setting, old.get(setting, ""), value, f"/spec/template/spec/{path}")
 
 
-def _settings(spec: PodSpec) -> Iterator[tuple[str, str]]:
-    """Yield what affects scheduling in a few words each."""
-    yield "nodeSelector", ",".join(f"{key}={value}" for key, value in sorted((spec.node_selector or {}).items()))
+def _settings(spec: PodSpec) -> Iterator[tuple[str, str, str]]:
+    """Yield what affects scheduling: its name, its path below the spec, and its value in a few words."""
+    selector = ",".join(f"{key}={value}" for key, value in sorted((spec.node_selector or {}).items()))
+    yield "nodeSelector", "nodeSelector", selector
     affinity = spec.affinity or Affinity()
     required = required_node_affinity(spec)
-    yield "required node affinity", format_node_selector_terms(required.node_selector_terms) if required else ""
-    for name, rules in (("affinity", affinity.pod_affinity), ("anti-affinity", affinity.pod_anti_affinity)):
+    node_terms = format_node_selector_terms(required.node_selector_terms) if required else ""
+    yield "required node affinity", "affinity/nodeAffinity", node_terms
+    for name, field, rules in (
+        ("affinity", "podAffinity", affinity.pod_affinity),
+        ("anti-affinity", "podAntiAffinity", affinity.pod_anti_affinity),
+    ):
         terms = rules.required if rules else ()
-        yield f"required pod {name}", " and ".join(f"per {term.topology_key}" for term in terms)
+        yield f"required pod {name}", f"affinity/{field}", " and ".join(f"per {term.topology_key}" for term in terms)
     spreads = (
         f"{rule.when_unsatisfiable} with maxSkew {rule.max_skew} per {rule.topology_key}"
         for rule in spec.topology_spread_constraints
     )
-    yield "topology spread", " and ".join(spreads)
+    yield "topology spread", "topologySpreadConstraints", " and ".join(spreads)
     tolerated = (toleration for toleration in spec.tolerations if not is_status_taint(toleration.key))
-    yield "tolerations", ",".join(sorted(f"{each.key or '*'}={each.value or '*'}" for each in tolerated))
-    yield "priorityClassName", spec.priority_class_name or ""
-    yield "runtimeClassName", spec.runtime_class_name or ""
-    for container in (*spec.containers, *spec.init_containers):
-        requests = container.resources.limits | container.resources.requests
-        for resource, amount in sorted(requests.items()):
-            yield f"{resource} request of {container.name}", str(amount)
+    tolerations = sorted(f"{each.key or '*'}={each.value or '*'}" for each in tolerated)
+    yield "tolerations", "tolerations", ",".join(tolerations)
+    yield "priorityClassName", "priorityClassName", spec.priority_class_name or ""
+    yield "runtimeClassName", "runtimeClassName", spec.runtime_class_name or ""
+    for field, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
+        for index, container in enumerate(containers):
+            requests = container.resources.limits | container.resources.requests
+            for resource, amount in sorted(requests.items()):
+                side = "requests" if resource in container.resources.requests else "limits"
+                path = field + pointer(index, "resources", side, resource)
+                yield f"{resource} request of {container.name}", path, str(amount)

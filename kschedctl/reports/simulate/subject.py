@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import as_sentence, format_names, no_replica_text, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.blocked import named_workload
@@ -91,6 +91,7 @@ def simulation_answer(report: Simulation) -> Answer:
     blocked = [entry for entry in blocked if entry.workload not in unevaluated or entry.stage == "create"]
     earlier = already_pending_workloads(report)
     down = set(down_workloads(report.outages))
+    blocked = [_with_stated_outage(entry) if entry.workload in down else entry for entry in blocked]
     own = applied_workloads(report)
     blocked.sort(
         key=lambda entry: (
@@ -135,6 +136,14 @@ def already_pending_workloads(report: Simulation) -> set[NamedObject]:
     for group in report.pending:
         (earlier if group.already_pending else new).update([group.workload, *group.other_workloads])
     return set(map(named_workload, earlier - new))
+
+
+def _with_stated_outage(entry: Blocked) -> Blocked:
+    """Keep a cause from saying that its workload is down, which the headline or a warning does."""
+    sentence = as_sentence(no_replica_text(entry.workload.kind, entry.workload.name))
+    if sentence not in entry.cause.evidence:
+        return entry
+    return replace(entry, cause=replace(entry.cause, asides=[*entry.cause.asides, sentence]))
 
 
 def _state(report: Simulation, entry: Blocked) -> str:

@@ -16,8 +16,8 @@ _TAINT_TITLES: Final = {
 }
 _TITLES: Final[dict[str, str]] = {
     CauseCode.UNTOLERATED_TAINT: "Untolerated taint {key}",
-    CauseCode.NODE_SELECTOR: "Fails nodeSelector {key}",
-    CauseCode.NODE_AFFINITY: "Fails node affinity {key}",
+    CauseCode.NODE_SELECTOR: "Does not match nodeSelector {key}",
+    CauseCode.NODE_AFFINITY: "Does not match node affinity {key}",
     CauseCode.PROFILE_NODE_AFFINITY: "Node affinity of the scheduler profile",
     CauseCode.HOST_PORT: "Host port {key} is in use",
     CauseCode.POD_AFFINITY: "Pod affinity finds no pod {here}",

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence, Set
 from typing import Final
 
+from kschedctl.objects.phrases import join_with_remainder
 from kschedctl.writers.formats import DisplayOptions
 
 _WORDS: Final = re.compile(r"(?<=[-._/])")
@@ -21,7 +22,7 @@ Cell = Sequence[tuple[str, str]]
 
 
 def node_cells(cells: Sequence[Cell], max_width: int, display: DisplayOptions, *, wide: bool = False) -> list[str]:
-    """Format a column of node lists within `max_width` characters: `n1:2, n2:1 +41`. `wide` lists all nodes."""
+    """Format a column of node lists within `max_width` characters: `n1, n2 and 41 more`. `wide` lists all."""
     suffix_width = max(
         (len(suffix) + len(_overflow_suffix(cell, wide)) for cell in cells for _, suffix in cell), default=0
     )
@@ -36,7 +37,7 @@ def first_node_width(cell: Cell) -> int:
 
 
 def fit_names(names: Sequence[str], width: int) -> str:
-    """List as many names as fit and count the rest: `n1, n2, n3 +41`."""
+    """List as many names as fit and count the rest: `n1, n2, n3 and 41 more`."""
     line = ", ".join(names)
     if len(line) <= width:
         return line
@@ -44,13 +45,16 @@ def fit_names(names: Sequence[str], width: int) -> str:
     used_width = 0
     for name in names:
         remaining_count = len(names) - shown_count - 1
-        overflow_suffix_width = len(f" +{remaining_count}") if remaining_count else 0
+        overflow_suffix_width = len(_remainder(remaining_count))
         if used_width + len(name) + overflow_suffix_width > width and shown_count:
             break
         used_width += len(name) + len(", ")
         shown_count += 1
-    omitted_count = len(names) - shown_count
-    return ", ".join(names[:shown_count]) + (f" +{omitted_count}" if omitted_count else "")
+    return join_with_remainder(names[:shown_count], len(names))
+
+
+def _remainder(count: int) -> str:
+    return join_with_remainder((), count)
 
 
 def short_names(names: Collection[str], width: int, display: DisplayOptions) -> dict[str, str]:
@@ -96,7 +100,7 @@ def _truncate_family(similar_names: list[str], max_width: int, ellipsis: str, us
 def _overflow_suffix(cell: Cell, wide: bool) -> str:
     if len(cell) < 2:
         return ""
-    return "," if wide else f" +{len(cell) - 1}"
+    return "," if wide else _remainder(len(cell) - 1)
 
 
 def _drop_domain(name: str, max_width: int, ellipsis: str) -> str:

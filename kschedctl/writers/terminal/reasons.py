@@ -16,7 +16,7 @@ from kschedctl.safe_text import safe_text
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.headings import upper_case
 from kschedctl.writers.terminal.columns import GAP, TextColumn, render_columns
-from kschedctl.writers.terminal.long_names import node_cells
+from kschedctl.writers.terminal.long_names import fit_names, node_cells, short_names
 from kschedctl.writers.terminal.table import omitted_note
 from kschedctl.writers.terminal.wrapped_text import WrappedText
 
@@ -66,18 +66,29 @@ def _table(
     longest_text = max(len(title), *(len(line) for lines in texts for line in lines))
     max_width = max(display.width - GAP - longest_text, display.width * 3 // 10, _MIN_WIDTH)
     summaries = [() if names_all else _summary(row, reasons, max_width) for row in rows]
-    entries = [
-        [] if summary else [(safe_text(name), "") for name in row.nodes]
-        for row, summary in zip(rows, summaries, strict=True)
-    ]
-    names = node_cells(entries, max_width, display, wide=is_wide or names_all)
-    cells = [summary or (listed,) for summary, listed in zip(summaries, names, strict=True)]
+    names = [[] if summary else list(map(safe_text, row.nodes)) for row, summary in zip(rows, summaries, strict=True)]
+    if is_wide or names_all:
+        entries = [[(name, "") for name in row_names] for row_names in names]
+        lists: Sequence[tuple[str, ...]] = [(text,) for text in node_cells(entries, max_width, display, wide=True)]
+    else:
+        lists = _short_lists(names, max_width, display)
+    cells = [summary or listed for summary, listed in zip(summaries, lists, strict=True)]
     width = min(max_width, max(len("NODES"), *(len(line) for lines in cells for line in lines)))
     styles = ["yellow" if row.is_own else "" for row in rows]
     text_column = TextColumn(
         title, max(display.width - GAP - width, _MIN_WIDTH), texts, styles=styles, hanging_indent=_INDENT
     )
     return render_columns([TextColumn("NODES", width, cells), text_column])
+
+
+def _short_lists(lists: Sequence[Sequence[str]], width: int, display: DisplayOptions) -> list[tuple[str, ...]]:
+    """Name as many nodes as fit on a line. The count of the others gets its own line before it shortens a name."""
+    short_name_by_name = short_names({name for names in lists for name in names}, width, display)
+    cells: list[tuple[str, ...]] = []
+    for names in ([short_name_by_name[name] for name in names] for names in lists):
+        line = fit_names(names, width)
+        cells.append((names[0], f"and {len(names) - 1} more") if len(line) > width and names[1:] else (line,))
+    return cells
 
 
 def _summary(row: NodesRow, reasons: ReasonsTable, max_width: int) -> tuple[str, ...]:

@@ -74,11 +74,22 @@ def bar(share: FractionCell, display: DisplayOptions) -> str:
 
 
 class _ColumnData(Struct, frozen=True):
-    """A column, its cells, and those as text."""
+    """A column, its cells, and those as text. The first column says what each row is about."""
 
     column: Column
     cells: Sequence[Cell]
     texts: Sequence[str]
+    is_first: bool = False
+
+    def name_lists(self, width: int | None = None) -> list[Sequence[tuple[str, str]]]:
+        """Return the cells' names. After the first column, they are nodes, which are counted if `width` is short."""
+        lists = list(map(_node_name_entries, self.cells))
+        if width is None or self.is_first:
+            return lists
+        return [
+            [(plural(len(names), "node"), "")] if names[1:] and _narrowest_width(names) > width else names
+            for names in lists
+        ]
 
     @property
     def title(self) -> str:
@@ -115,10 +126,13 @@ class _ColumnData(Struct, frozen=True):
 
     @property
     def untruncated_width(self) -> int:
-        """The minimum width at which no name is truncated. Text may wrap, and a list may name only one node."""
+        """The minimum width at which no name is truncated. Text may wrap, and a list may be cut or counted."""
         if self.column.kind is CellKind.NAMES:
-            first_node_widths = (first_node_width(_node_name_entries(cell)) or len(_NONE) for cell in self.cells)
-            return min(self.natural_width, max([len(self.title), *first_node_widths]))
+            first_node_widths = (
+                first_node_width(names if self.is_first else names[:1]) or len(_NONE) for names in self.name_lists()
+            )
+            counts = (len(plural(len(names), "node")) for names in self.name_lists() if names[1:])
+            return min(self.natural_width, max([len(self.title), *first_node_widths, *counts]))
         if self.column.kind is CellKind.TEXT:
             return min(self.natural_width, max(self.min_width(break_words=False), _READABLE_TEXT))
         return self.natural_width
@@ -149,7 +163,7 @@ def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnD
             texts = [text or _NONE for text in texts]
         if index == 0:
             texts = [f"{text} *" if row.is_highlighted else text for row, text in zip(rows, texts, strict=True)]
-        filled_columns.append(_ColumnData(column, cells, texts))
+        filled_columns.append(_ColumnData(column, cells, texts, is_first=index == 0))
     return [
         _blank_repeats(filled_columns[: index + 1]) if data.column.merge_repeats else data
         for index, data in enumerate(filled_columns)
@@ -162,7 +176,7 @@ def _blank_repeats(columns: Sequence[_ColumnData]) -> _ColumnData:
     row_keys = list(zip(*(column.texts for column in columns), strict=True))
     repeats = [False, *(previous == current for previous, current in pairwise(row_keys))]
     texts = ["" if is_repeated else text for is_repeated, text in zip(repeats, last_column.texts, strict=True)]
-    return _ColumnData(last_column.column, last_column.cells, texts)
+    return _ColumnData(last_column.column, last_column.cells, texts, last_column.is_first)
 
 
 def _select_columns(
@@ -271,12 +285,17 @@ def _fit_cell_texts(
 
 def _node_lists(columns: Sequence[tuple[_ColumnData, int]], display: DisplayOptions, *, wide: bool) -> list[str]:
     """Format the cells of the node columns, one column after the other."""
-    cells = [(_node_name_entries(cell), width) for column, width in columns for cell in column.cells]
+    cells = [(names, width) for column, width in columns for names in column.name_lists(None if wide else width)]
     if not wide and all(width >= column.untruncated_width for column, width in columns):
         return [fit_names(list(map("".join, entries)), width) for entries, width in cells]
     # Only columns that had to shrink limit the names. A column may also be narrow because its content is short.
     max_width = min((width for column, width in columns if width < column.natural_width), default=display.width)
     return node_cells([entries for entries, _ in cells], max_width, display, wide=wide)
+
+
+def _narrowest_width(names: Sequence[tuple[str, str]]) -> int:
+    """Return the width that a list needs, be it whole or cut after its first name."""
+    return min(first_node_width(names), len(", ".join(map("".join, names))))
 
 
 def _node_name_entries(cell: Cell) -> Sequence[tuple[str, str]]:

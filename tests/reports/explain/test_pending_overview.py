@@ -69,7 +69,7 @@ def test_headline_counts_pending_pods_by_outcome(briefs, explain, preempt):
 def test_reasons_are_sorted_by_number_of_affected_pods():
     result = overview(GATED, PLACED, NOWHERE, HELPED).reasons
     assert [(reason.text, reason.pods, reason.pods_text) for reason in result] == [
-        ("Insufficient cpu", 9, "default/p2 +8"),
+        ("Insufficient cpu", 9, "default/p2 and 8 more"),
         ("gated", 1, "default/p0"),
     ]
 
@@ -117,7 +117,7 @@ def test_pod_summary_has_outcome_and_most_common_reason(objects, candidate, outc
         3,
         outcome,
         why,
-        "default/a +2",
+        "default/a and 2 more",
     )
 
 

@@ -73,16 +73,16 @@ def grouped_reasons(*nodes):
 @pytest.mark.parametrize(
     ("amounts", "text"),
     [
-        ([(4000, 1200), (4000, 3100)], "Insufficient cpu: requests 4, 1.2 to 3.1 free"),
-        ([(4000, 1200)], "Insufficient cpu: requests 4, 1.2 free"),
+        ([(4000, 1200), (4000, 3100)], "Insufficient cpu: requests 4 cpu, but each node has 1200m to 3100m free"),
+        ([(4000, 1200)], "Insufficient cpu: requests 4 cpu, 1200m free"),
         ([(4000, 0), (4000, 0)], "Insufficient cpu: requests 4, 0 of 8 free"),
         ([(4000, -500), (4000, 0, 12000)], "Insufficient cpu: requests 4, none free (8 to 12 per node)"),
         ([(4000, 0), (4000, 0, 0)], "Insufficient cpu: requests 4, 0 free"),
-        ([(4000, -2000), (4000, 1000)], "Insufficient cpu: requests 4, 0 to 1 free"),
+        ([(4000, -2000), (4000, 1000)], "Insufficient cpu: requests 4, but each node has 0 to 1 free"),
         ([(16000, 1200)], "Insufficient cpu: requests 16, only 8 allocatable"),
         ([(16000, 1200), (16000, 8000, 12000)], "Insufficient cpu: requests 16, only 8 to 12 allocatable"),
         ([(16000, 0, 0)], "Insufficient cpu: requests 16, the node has none"),
-        ([(16000, 1, 16000), (16000, 2, 8000)], "Insufficient cpu: requests 16000m, 1m to 2m free"),
+        ([(16000, 1, 16000), (16000, 2, 8000)], "Insufficient cpu: requests 16 cpu, but each node has 1m to 2m free"),
     ],
 )
 def test_free_amounts_across_nodes_are_shown_as_a_range(amounts, text):
@@ -97,12 +97,12 @@ def test_free_amounts_across_nodes_are_shown_as_a_range(amounts, text):
         pytest.param([(7 * GI, 7 * GI - MI)], "requests 7168Mi, 7167Mi free", id="nearly enough"),
         pytest.param(
             [(7 * GI, 7 * GI - MI), (7 * GI, 3 * GI)],
-            "requests 7168Mi, 3Gi to 7167Mi free",
+            "requests 7168Mi, but each node has 3Gi to 7167Mi free",
             id="nearly enough on one",
         ),
         pytest.param(
             [(7 * GI, 7 * GI - MI), (7 * GI, 7 * GI - 2 * MI)],
-            "requests 7168Mi, 7166Mi to 7167Mi free",
+            "requests 7168Mi, but each node has 7166Mi to 7167Mi free",
             id="nearly enough on both",
         ),
         pytest.param([(GI, 0, GI - 1)], "requests 1073741824 bytes, only 1073741823 bytes allocatable", id="in all"),
@@ -123,7 +123,7 @@ def test_free_amount_never_rounds_to_the_requested_amount(needs, short):
     free = [needs - by for by in short]
     assume(max(free) > 0)
     text = shortage_text("memory", [memory(needs, amount, 2**41) for amount in free], len(free))
-    wanted, left = re.fullmatch("Insufficient memory: requests (.+), (.+) free", text).groups()
+    wanted, left = re.fullmatch("Insufficient memory: requests (.+), (?:but each node has )?(.+) free", text).groups()
     assert wanted not in left.split(" to ")
 
 
@@ -137,7 +137,7 @@ def test_reasons_sort_by_node_count_and_nodes_sort_naturally():
     nodes = [rejected("n10", taint), rejected("n2", fit(cpu(2000, 1)), taint), rejected("n1", taint)]
     assert grouped_reasons(*nodes) == [
         ("taint a", ["n1", "n2", "n10"]),
-        ("Insufficient cpu: requests 2000m, 1m free", ["n2"]),
+        ("Insufficient cpu: requests 2 cpu, 1m free", ["n2"]),
     ]
 
 

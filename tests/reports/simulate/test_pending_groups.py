@@ -35,7 +35,7 @@ NODES = [
         (
             workload_requesting("DaemonSet", cpu="2", memory="2Gi"),
             [
-                (2, {"Insufficient cpu: requests 2, only 1 to 1.5 allocatable": ["n1", "n2"]}),
+                (2, {"Insufficient cpu: requests 2 cpu, only 1000m to 1500m allocatable": ["n1", "n2"]}),
                 (1, {"Insufficient memory: requests 2Gi, only 1Gi allocatable": ["n3"]}),
             ],
         ),

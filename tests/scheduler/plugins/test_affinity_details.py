@@ -49,7 +49,7 @@ def test_unmet_affinity_names_the_domain_or_the_missing_label() -> None:
     decision = decision_for(web("w", "n1"), **required("podAffinity", term("web")))
 
     assert texts(decision, "n3") == [
-        f"Pod affinity requires a pod in the same zone that matches app=web in default; no match in {ZONE}=b"
+        f"Pod affinity to app=web in default finds no such pod in the same zone ({ZONE}=b)"
     ]
     assert texts(decision, "n5") == [f"Missing node label {ZONE}, required by pod affinity to app=web in default"]
     assert texts(decision, "n2") == []
@@ -59,7 +59,7 @@ def test_only_the_unmet_affinity_term_is_reported() -> None:
     decision = decision_for(web("w", "n1"), **required("podAffinity", term("web"), term("web", HOST)))
 
     assert texts(decision, "n2") == [
-        f"Pod affinity requires a pod on the same node that matches app=web in default; no match in {HOST}=n2"
+        f"Pod affinity to app=web in default finds no such pod on the same node ({HOST}=n2)"
     ]
 
 

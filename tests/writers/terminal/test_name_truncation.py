@@ -57,8 +57,8 @@ def test_truncated_names_keep_their_distinguishing_part(names, width, shown):
 def test_cell_lists_as_many_node_names_as_fit():
     cells = [[(GKE[0], ":2"), (GKE[1], ":1"), ("n1", "")], [("n1", ":1")], []]
 
-    assert node_cells(cells, 50, LOOK) == ["gke-prod-europe…pool-highmem-1-3f2a9c1d-x7k2:2 +2", "n1:1", ""]
-    assert node_cells(cells, 20, ASCII) == ["gke-prod..x7k2:2 +2", "n1:1", ""]
+    assert node_cells(cells, 50, LOOK) == ["gke-prod…highmem-1-3f2a9c1d-x7k2:2 and 2 more", "n1:1", ""]
+    assert node_cells(cells, 28, ASCII) == ["gke-prod..x7k2:2 and 2 more", "n1:1", ""]
     assert node_cells(cells, 20, ASCII, wide=True)[0] == "gke-prod..x7k2:2, gke-prod..x7k3:1, n1"
 
 

@@ -35,11 +35,18 @@ def render(block, width, write=table_pieces):
 
 
 def test_detail_column_is_dropped_before_names_are_truncated():
-    assert render(Table(COLUMNS, ROWS), 80) == [
-        "  WORKLOAD                      TO                                DELAYED BY PDB",
-        "  payments/Deployment/checkout  ip-10-42-22-147 +17               shop/ingress",
-        "  shop/Deployment/web           ip-10-42-11-147, ip-10-42-12-147",
+    assert render(Table(COLUMNS, ROWS), 76) == [
+        "  WORKLOAD                      TO                           DELAYED BY PDB",
+        "  payments/Deployment/checkout  ip-10-42-22-147 and 17 more  shop/ingress",
+        "  shop/Deployment/web           ip-10-42-11-147 and 1 more",
         "  For the FROM column, see -o wide",
+    ]
+
+
+def test_nodes_are_counted_before_a_name_is_truncated_for_the_count_of_the_others():
+    assert render(Table(COLUMNS, ROWS), 80)[1:] == [
+        "  payments/Deployment/checkout  12 nodes         18 nodes  shop/ingress",
+        "  shop/Deployment/web           ip-10-42-10-147  2 nodes",
     ]
 
 
@@ -47,8 +54,8 @@ def test_detail_column_is_dropped_before_names_are_truncated():
 def test_rows_stay_whole_and_on_one_line(width):
     lines = render(Table(COLUMNS, ROWS), width)
     assert "…" not in "".join(lines)
-    assert len(lines) == (3 if width >= 88 else 4)
-    assert ("FROM" in lines[0]) == (width >= 88)
+    assert len(lines) == (3 if width >= 80 else 4)
+    assert ("FROM" in lines[0]) == (width >= 80)
 
 
 def test_wide_output_keeps_detail_columns():

@@ -39,7 +39,7 @@ def test_reason_column_widens_when_node_lists_are_short():
 
 @pytest.mark.parametrize(
     ("total", "shown"),
-    [(100, "all 100"), (101, f"{', '.join(nodes(15))} +85"), (None, "+85")],
+    [(100, "all 100"), (101, f"{', '.join(nodes(13))} and 87 more"), (None, "and 87 more")],
     ids=["all of them", "all but one", "not to be told"],
 )
 def test_reason_that_applies_to_every_node_shows_all(total, shown):
@@ -70,9 +70,9 @@ def test_long_node_names_are_never_wrapped(width, wide, total):
 def test_long_names_stay_in_their_column():
     reasons = [Reason("cordoned", [f"{POOL}-a", f"{POOL}-b"]), Reason("gone", [f"{POOL}-a"])]
     assert drawn(ReasonsTable.single_group("why not", reasons, 9)) == [
-        f"  {'NODES':{len(POOL) + 5}}  WHY NOT",
-        f"  {POOL}-a +1  cordoned",
-        f"  {POOL}-a     gone",
+        f"  {'NODES':{len(POOL) + 13}}  WHY NOT",
+        f"  {POOL}-a and 1 more  cordoned",
+        f"  {POOL}-a             gone",
     ]
 
 

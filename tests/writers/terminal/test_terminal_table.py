@@ -106,7 +106,7 @@ def test_node_list_column_fills_remaining_width():
     nodes = NodeNames([(f"n{i}", ":1") for i in range(40)])
     table = Table([Column("workload", CellKind.NAME_CUT), Column("nodes", CellKind.NAMES)], [Row(["web", nodes])])
     (line,) = drawn(table, width=40)[1:]
-    assert line == "  web       n0:1, n1:1, n2:1, n3:1 +36"
+    assert line == "  web       n0:1, n1:1, n2:1 and 37 more"
     assert len(line) <= 40
     assert " ".join(drawn(table, wide_pieces)).count(":1") == 40
 

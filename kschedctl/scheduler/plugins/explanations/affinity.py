@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.well_known import DOMAIN_NOUNS, HOSTNAME
+from kschedctl.objects.phrases import format_names, same_domain_phrase
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -134,17 +134,12 @@ def _unmet_affinity_details(state: AffinityFilterState, domains: Sequence[_RowDo
         if domain.domain_code < 0:
             subject = text = f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
         elif domain.count <= 0 and not is_first_replica:
-            subject = f"Pod affinity requires a pod {_same_domain(term.topology_key)} that matches {term_text(term)}"
-            text = f"{subject}; no match in {domain.domain}"
+            subject = f"Pod affinity to {term_text(term)} finds no such pod {same_domain_phrase(term.topology_key)}"
+            text = f"{subject} ({domain.domain})"
         else:
             continue
         cause = Cause(CauseCode.POD_AFFINITY, term.topology_key)
         yield Detail(PLUGIN_NAME, REASON_AFFINITY, subject, text, cause=cause)
-
-
-def _same_domain(topology_key: str) -> str:
-    preposition = "on" if topology_key == HOSTNAME else "in"
-    return f"{preposition} the same {DOMAIN_NOUNS.get(topology_key, topology_key)}"
 
 
 def _describe_existing_anti_affinity(state: AffinityFilterState, domain: _RowDomain) -> str:

@@ -41,7 +41,7 @@ def _namespaces_text(term: AffinityTerm) -> str:
         return "every namespace"
     namespace_phrases = sorted(term.namespaces)
     if not term.namespace_selector.matches_nothing:
-        namespace_phrases.append(f"namespaces {selector_text(term.namespace_selector)}")
+        namespace_phrases.append(f"namespaces labeled {selector_text(term.namespace_selector)}")
     return " or ".join(namespace_phrases) or "no namespace"
 
 
