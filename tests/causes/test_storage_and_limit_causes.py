@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support import manifests as m
+from tests.support import missing_providers as p
 from tests.support.causes import DATA, bound_claim, result, run
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -130,3 +131,22 @@ def test_step_for_the_node_of_a_local_volume_follows_its_obstacle(is_full, step)
     cause = result("explain", cluster, m.pod("app", m.pod_spec(1000, volumes=DATA)))["cause"]
 
     assert cause["nextStep"].startswith(step)
+
+
+@pytest.mark.parametrize(("zone", "names_both"), [("b", True), ("a", False)])
+def test_new_volume_is_contrasted_with_another_only_if_no_node_reaches_both(zone, names_both):
+    log = {"name": "log", "persistentVolumeClaim": {"claimName": "data"}}
+    objects = p.pod_with_volume_in_zone_a("12:00:02", volumes=[log])
+    objects[-1]["spec"]["volumes"].append(log)  # the pod
+    claim, volume, _ = bound_claim(zone)
+    cluster = [m.node("a1", cpu=4000 if names_both else 400), m.node("b1", "b"), *objects, claim, volume]
+    (entry,) = run("explain", cluster, flags=("--no-fixes", "-o", "json")).report["blocked"]
+    assert ("both of the pod's volumes" in entry["cause"]["reason"]) == names_both
+
+
+@pytest.mark.parametrize("class_name", ["", None])
+def test_only_an_empty_class_name_is_said_to_turn_provisioning_off(class_name):
+    claim = CLAIM | {"spec": CLAIM["spec"] | {"storageClassName": class_name}}
+    cluster = [*NODE, claim, m.pod("app", m.pod_spec(100, volumes=DATA))]
+    (entry,) = run("explain", cluster, flags=("--no-fixes", "-o", "json")).report["blocked"]
+    assert ('storageClassName: ""' in entry["cause"]["reason"]) == (class_name == "")
