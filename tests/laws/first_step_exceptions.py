@@ -5,10 +5,6 @@ EXCEPTIONS = {
         "The drain with --force is the first to evict a pod, so only then does it matter that the input has no PDB. "
         "The report keeps the losses of a drain with further flags, but not its doubts."
     ),
-    "recorded-agent-loses-its-place-1": (
-        "The fix is proved for the DaemonSet, and says that a preempted pod cannot be rescheduled. Without a name, "
-        "`explain` then reports that pod, and its step adds a node."
-    ),
     "cases-cases-36-csi-attach-limit-reached-1": (
         "This input is not in the repository. `explain` proves the new node for the one pod that fails alone. Once "
         "both pods pass alone, it schedules them together, and the other one moves away from its ReadWriteOnce PVC."

@@ -63,6 +63,14 @@ def test_priority_of_a_daemon_set_precedes_any_node(problem, command):
     )
 
 
+@pytest.mark.parametrize("problem", ["agent-loses-its-place"], indirect=True)
+@pytest.mark.parametrize(
+    ("subject", "proof"), [("", "partial"), ("-n ops", "passes"), ("daemonset/shipper -n ops", "passes")]
+)
+def test_priority_passes_only_if_the_question_leaves_out_the_pending_victim(problem, subject, proof):
+    assert show(f"explain {subject} -c after.json").first_fix.proof == proof
+
+
 @pytest.mark.parametrize(
     "problem", ["agent-rollout-on-full-node", "daemonset-without-priority", "injected-daemonset-grew"], indirect=True
 )

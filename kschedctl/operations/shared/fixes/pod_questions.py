@@ -80,7 +80,16 @@ def fixes_for_pod(
         blocked = candidates.for_pod(session, request.pod, decision, cause)
         if not (cause and FixKind.AUTOSCALE in cause.rules_out):  # the real autoscaler may fail to add those nodes
             blocked = with_autoscaler_step(blocked, scale_up, request.loaded_cluster.session)
-        return find_fixes(_pod_question(request, report, candidates, blocked, cause), limits, costs)
+        fixes = find_fixes(_pod_question(request, report, candidates, blocked, cause), limits, costs)
+    return [limited_by(fix, STILL_FAILS) if _lists_its_victim(request, fix) else fix for fix in fixes]
+
+
+def _lists_its_victim(request: PodEvaluationRequest, fix: Fix) -> bool:
+    """Return whether a fix leaves a preempted pod pending, which the same list of pending pods would then report."""
+    if request.listed_in is None or not fix.verification.stranded_victims:
+        return False
+    victims = (pod for pod in request.cluster.session.loaded_pods if pod.full_name in fix.verification.victims)
+    return any(map(request.listed_in.selects, victims))
 
 
 def fixes_for_one_cycle(blocked: PodToFix, candidates: CandidateFinder) -> list[Fix]:

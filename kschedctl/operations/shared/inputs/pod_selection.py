@@ -75,8 +75,9 @@ if TYPE_CHECKING:
 class PendingList:
     """The requests for pending pods that are listed together, and the fixes that a search has found for several."""
 
-    def __init__(self, requests: Sequence[PodEvaluationRequest]) -> None:
+    def __init__(self, requests: Sequence[PodEvaluationRequest], selects: Callable[[PodRecord], bool]) -> None:
         self.requests = requests
+        self.selects = selects
         self.workload_count = len({request.owner for request in requests})
         self.fix_by_pod: dict[str, Fix] | None = None
 
@@ -359,13 +360,16 @@ def requests_for_pending_pods(
 
     Prefers a pod for which kube-scheduler has recorded a message.
     """
-    pending_pods = [pod for pod in cluster.session.pending() if namespace in (None, pod.namespace)]
-    pending_pods = list(filter(is_selected, pending_pods))
+
+    def selects(pod: PodRecord) -> bool:
+        return namespace in (None, pod.namespace) and (is_selected is None or is_selected(pod))
+
+    pending_pods = list(filter(selects, cluster.session.pending()))
     requests = []
     for group in group_equivalent_pods(cluster.session, pending_pods):
         first, *equivalent_pods = sorted(group, key=lambda pod: _recorded_message(pod) is None)
         requests.append(PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent_pods))
-    pending_list = PendingList(requests)
+    pending_list = PendingList(requests, selects)
     return [replace(request, listed_in=pending_list) for request in requests]
 
 
