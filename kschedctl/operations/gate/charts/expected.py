@@ -50,11 +50,11 @@ def expected_release(
     # The note on deletions says that both ways were tried.
     findings = [finding for finding in plan.findings if not (finding.check is CHART_ASSUMED and finding.objects)]
     findings += (
-        variant.fork.finding(
-            "the result may differ, which only gate checks", is_expected_worse=bool(variant.fork.objects)
+        variant.fact.finding(
+            "the result may differ, which only gate checks", is_expected_worse=bool(variant.fact.objects)
         )
         for variant in others
-        if variant.fork
+        if variant.fact
     )
     caveats = dict.fromkeys(caveat_of(finding, cluster.allowed_caveats) for finding in findings)
     return ExpectedRelease(

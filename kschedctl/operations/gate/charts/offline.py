@@ -31,7 +31,7 @@ from kschedctl.gitops.charts.template_edits import (
     has_unedited_api_test,
 )
 from kschedctl.gitops.charts.values import UserValues
-from kschedctl.operations.gate.charts.plan import ChartPlan, Fork, Variant
+from kschedctl.operations.gate.charts.plan import ChartPlan, UnknownFact, Variant
 from kschedctl.operations.gate.charts.reach import (
     Render,
     deciding_lookups,
@@ -78,9 +78,9 @@ class OfflinePlanner:
         self.plan_of(expected)
         for action in others:
             try:
-                self._add_action(action, self._action_fork())
+                self._add_action(action, self._action_fact())
             except HelmError as error:
-                self._plan.findings.append(self._action_fork().finding(error.message, is_expected_worse=False))
+                self._plan.findings.append(self._action_fact().finding(error.message, is_expected_worse=False))
         if "upgrade" in (expected, *others):
             self._plan.findings += self._reused_values()
         return self._plan
@@ -118,7 +118,7 @@ class OfflinePlanner:
             return ["upgrade"]
         return ["upgrade"] if is_installed else ["install", "upgrade"] if has_trace else ["install"]
 
-    def _add_action(self, action: HelmAction, fork: Fork | None) -> None:
+    def _add_action(self, action: HelmAction, fact: UnknownFact | None) -> None:
         render, stop = self._renderer(action)
         assumptions = self._assumptions(action)
         manifests = render(assumptions)
@@ -127,9 +127,9 @@ class OfflinePlanner:
                 "a lookup finds nothing offline and stops the upgrade's rendering, so this result is for an install's"
             )
             self._plan.findings.append(HELM_LOOKUP.finding(text, evidence=[f"{stop.message}."]))
-        self._add_manifests(action, manifests, fork)
-        for other_fork, other in self._other_renderings(action, render, assumptions):
-            self._add_manifests(action, other, fork or other_fork)
+        self._add_manifests(action, manifests, fact)
+        for other_fact, other in self._other_renderings(action, render, assumptions):
+            self._add_manifests(action, other, fact or other_fact)
         if self._has_lookups:
             known = self._traces.known_objects(self._client.code)
             for template, kind in deciding_lookups(self._client.files, render, replace(assumptions, known=known)):
@@ -162,7 +162,7 @@ class OfflinePlanner:
 
     def _other_renderings(
         self, action: HelmAction, render: Render, assumptions: Assumptions
-    ) -> Iterator[tuple[Fork, str]]:
+    ) -> Iterator[tuple[UnknownFact, str]]:
         """Yield what an upgrade renders with other revision numbers or with its Secrets, if that matters to pods."""
         if action == "install":
             return
@@ -170,25 +170,26 @@ class OfflinePlanner:
         for number in (2, _NEXT_REVISION + 1) if assumptions.revision else ():
             other = render(replace(assumptions, revision=number))
             if scheduling_view(other) != view.replace(str(_NEXT_REVISION), str(number)):
-                yield self._revision_fork(number), other
+                yield self._revision_fact(number), other
         if str(_NEXT_REVISION) in view and assumptions.revision:
             text = f"{_NEXT_REVISION} stands for the next revision number, which only Helm's history has"
             self._plan.findings.append(CHART_ASSUMED.finding(text))
         found = self._has_lookups and rendered_or_none(render, replace(assumptions, secrets=LookupResult.SOMETHING))
         if found and (scheduling_view(found) != view or self._lost_secrets(self._objects(found))):
-            yield Fork(HELM_LOOKUP, "the chart's lookups find no Secret", "the chart's lookups find a Secret"), found
+            fact = UnknownFact(HELM_LOOKUP, "the chart's lookups find no Secret", "the chart's lookups find a Secret")
+            yield fact, found
 
-    def _add_manifests(self, action: HelmAction, manifests: str, fork: Fork | None) -> None:
+    def _add_manifests(self, action: HelmAction, manifests: str, fact: UnknownFact | None) -> None:
         """Add a rendering, both with and without the deletions that it may cause."""
         rendered = self._objects(manifests)
         deletes = action == "upgrade" and not self._has_base
         dropped = [*self._traces.dropped(rendered), *self._lost_secrets(rendered)] if deletes else []
         chart = self._target.rendered(action, manifests, dropped=dropped)
-        self._plan.variants.append(Variant(chart, self._traces.live_objects(dropped), fork))
+        self._plan.variants.append(Variant(chart, self._traces.live_objects(dropped), fact))
         if dropped:
             chart = self._target.rendered(action, manifests)
-            self._plan.variants.append(Variant(chart, (), fork or self._deletion_fork(dropped)))
-        if dropped and fork is None:
+            self._plan.variants.append(Variant(chart, (), fact or self._deletion_fact(dropped)))
+        if dropped and fact is None:
             text = f"Helm deletes {titles_of(dropped)} only if the last deployed revision has it; both ways were tried"
             self._plan.findings.append(CHART_ASSUMED.finding(text, dropped))
         if action == "upgrade":
@@ -216,9 +217,9 @@ class OfflinePlanner:
         step = f"{advice}, or run helm whatif on the live cluster"
         return HISTORY_UNKNOWN.finding(text, next_step=step, commands=[self._helm("history")])
 
-    def _action_fork(self) -> Fork:
+    def _action_fact(self) -> UnknownFact:
         reason = "the snapshot is redacted" if self._target.is_redacted else "the cluster has other objects of it"
-        return Fork(
+        return UnknownFact(
             HISTORY_UNKNOWN,
             f"Helm installs {self._target.title}",
             f"Helm upgrades {self._target.title}, as it does after a failed install",
@@ -227,8 +228,8 @@ class OfflinePlanner:
             commands=[self._helm("history")],
         )
 
-    def _revision_fork(self, number: int) -> Fork:
-        return Fork(
+    def _revision_fact(self, number: int) -> UnknownFact:
+        return UnknownFact(
             HISTORY_UNKNOWN,
             f"the next revision is number {_NEXT_REVISION}",
             f"the next revision is number {number}",
@@ -237,8 +238,8 @@ class OfflinePlanner:
             commands=[self._helm("history")],
         )
 
-    def _deletion_fork(self, dropped: list[WorkloadKey]) -> Fork:
-        return Fork(
+    def _deletion_fact(self, dropped: list[WorkloadKey]) -> UnknownFact:
+        return UnknownFact(
             HISTORY_UNKNOWN,
             f"Helm deletes {titles_of(dropped)}",
             f"Helm leaves {titles_of(dropped)} in place",

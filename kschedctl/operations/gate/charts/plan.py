@@ -12,7 +12,7 @@ from kschedctl.sources.charts import RenderedChart
 from kschedctl.workloads import WorkloadKey
 
 
-class Fork(Struct, frozen=True):
+class UnknownFact(Struct, frozen=True):
     """A fact that only Helm's history or the cluster has. It is a doubt if it changes the answer.
 
     Attributes:
@@ -49,7 +49,7 @@ class Variant(Struct, frozen=True):
 
     manifests: RenderedChart
     pruned: tuple[TopLevel, ...] = ()
-    fork: Fork | None = None
+    fact: UnknownFact | None = None
 
 
 class ChartPlan(Struct):

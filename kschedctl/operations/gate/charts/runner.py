@@ -126,9 +126,9 @@ class ChartRunner:
             return ask(rendered, replace(question, pruned=variant.pruned), state, progress)
 
         def other_history(variant: Variant) -> OtherHistory:
-            assert variant.fork is not None
+            assert variant.fact is not None
             ask_briefly = partial(ask_variant, variant, cluster.without_fixes(), SILENT)
-            return OtherHistory(Alternative.CHART_HISTORY, variant.fork.other, ask_briefly, variant.fork.finding)
+            return OtherHistory(Alternative.CHART_HISTORY, variant.fact.other, ask_briefly, variant.fact.finding)
 
         expected_observer = VerdictFilter(observer) if plan.variants[1:] else observer
         try:
