@@ -77,7 +77,7 @@ class Exporter:
         if (exit_code := run_guarded(run, [])) == ExitCode.INTERRUPTED:
             sys.exit(exit_code)
         self._publish(is_stale=exit_code != 0)
-        gc.collect()  # a cluster is full of reference cycles, and the CLI defers automatic collection
+        gc.collect()  # a cluster is full of reference cycles, and nothing collects while the exporter waits
 
     def _publish(self, *, is_stale: bool) -> None:
         self.collector.gauges = [

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 def run(arguments: Sequence[str] | None = None) -> None:
     """Run the program and end the process with its exit code."""
     if arguments is None:
-        # Most objects live until exit, starting with the imports, so collection finds little garbage. Scheduling
-        # 100,000 pods creates over five million objects, and scanning them takes most of a second.
-        gc.set_threshold(20_000_000)
+        # Most objects live until exit, so collections are rare. But a finished simulation is full of reference
+        # cycles, and often outlives one of them, so the older generations follow soon.
+        gc.set_threshold(200_000, 2, 2)
     try:
         from .program import run as run_program
 

@@ -94,7 +94,7 @@ def _validate(arguments: dict[str, Any], schema: dict[str, Any]) -> None:
 
 
 def _answer(tool: str, call: dict[str, Any], load: Callable[..., Cluster]) -> dict[str, Any]:
-    gc.collect()  # the last call's cluster; the program otherwise defers collection
+    gc.collect()  # the last call's cluster, before this call loads another
     observer = _CallObserver()
     cluster = load(observer, every_failure=tool == "explain", scope=scope_of(tool, call))
     return tool_result(ask(tool, call, cluster, observer), cluster, observer.warnings)

@@ -76,7 +76,7 @@ def schedule(cluster: str, pods: str) -> Measured:
     """Schedule the pods of one file onto the nodes of another, without preemption, and measure CPU time."""
     loaded = session(_items(cluster), preemption=False)
     records = [enter(loaded, data) for data in _items(pods)]
-    gc.set_threshold(20_000_000)  # same as the CLI
+    gc.set_threshold(200_000, 2, 2)  # same as the CLI
     start = process_time()
     placed = 0
     for record in records:

@@ -25,7 +25,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the fuzzer and return 1 if it finds a violation."""
     asked = _parsed(arguments)
     os.environ.setdefault("COLUMNS", "80")
-    gc.set_threshold(5_000_000)
+    gc.set_threshold(200_000, 2, 2)  # same as the CLI
     until = time.monotonic() + asked.hours * 3600
     names = asked.only or list(generators())
     inputs: Counter[str] = Counter()

@@ -1,18 +1,17 @@
-"""Finished simulations are freed although automatic collection is deferred, and a short command pays nothing."""
+"""Finished simulations can be freed, and the caller decides when."""
 
 import gc
 import random
 import weakref
+from pathlib import Path
 
 import pytest
 
-from kschedctl.simulation import garbage, simulator
+import kschedctl
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
-from tests.support.builders import node, pod, session
 from tests.support.check_clusters import app
 from tests.support.crowded_clusters import random_cluster, settled
 
@@ -20,24 +19,9 @@ DISK = {"targetPortal": "storage", "iqn": "iqn.2001-04.com.example:disk", "lun":
 """A pod with it is no ordinary one, and so uses the cache of the plugins."""
 
 
-@pytest.fixture
-def deferred_collection(monkeypatch):
-    monkeypatch.setattr(simulator, "GARBAGE", garbage.Garbage())
-    gc.disable()
-    yield
-    gc.enable()
-
-
-@pytest.mark.usefixtures("deferred_collection")
-@pytest.mark.parametrize(("pods_of_large_cluster", "is_freed"), [(1, True), (1000, False)])
-def test_superseded_simulations_of_a_large_cluster_are_freed(monkeypatch, pods_of_large_cluster, is_freed):
-    monkeypatch.setattr(garbage, "_PODS_OF_FULL_CLUSTER", pods_of_large_cluster)
-    loaded = session(node("a"), pod("web", "a"))
-    clusters = []
-    for _ in range(12):
-        best = simulate(loaded, loaded.scheduler.options, SimulationSpec())  # the last one is in use meanwhile
-        clusters.append(weakref.ref(best.session.cluster))
-    assert [cluster() is None for cluster in clusters[:6]] == [is_freed] * 6
+def test_library_forces_no_collection_on_its_callers():
+    modules = Path(kschedctl.__file__).parent.rglob("*.py")
+    assert [module.name for module in modules if "gc.collect" in module.read_text(encoding="utf-8")] == []
 
 
 @pytest.mark.parametrize("rules", [{}, m.zone_spread("web"), {"volumes": [{"name": "v", "iscsi": DISK}]}])

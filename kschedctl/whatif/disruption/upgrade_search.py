@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Final
@@ -139,7 +138,6 @@ def simulate_upgrade(
         raise UsageError("--pod-selector cannot be used with --replace", hint="An upgrade evicts every pod.")
 
     def start_trial() -> AbstractContextManager[Simulator]:
-        gc.collect(0)  # the last upgrade is full of reference cycles, and the CLI defers automatic collection
         simulator = start_simulator(
             base_session, options, spec
         )  # not a fork, because the report reads the final state

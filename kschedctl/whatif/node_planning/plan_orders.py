@@ -7,7 +7,6 @@ they cost.
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import cache, cached_property
@@ -80,12 +79,7 @@ class PlanOrders:
 
     def first_problem(self, orders: Sequence[EventOrder], problem_in: Callable[[EventOrder], _T]) -> _T | None:
         """Return the problem of the first order that has one. One that another process finds is repeated here."""
-
-        @cache
-        def problem_here(order: EventOrder) -> _T:
-            gc.collect(1)  # the last order's cluster is full of reference cycles, and the CLI defers collection
-            return problem_in(order)
-
+        problem_here = cache(problem_in)
         self._first.session.free_caches()
         session = self._first.base_session
         jobs = self._jobs if session.is_self_contained else 1
@@ -95,8 +89,6 @@ class PlanOrders:
                 self._observer.progress("orders of events", done_count, len(orders) + 1)
                 if next(fails):
                     return problem_here(order)
-        if orders:
-            gc.collect(1)  # the last order's cluster, before the caller builds more
         return None
 
     def spec_for(self, order: EventOrder) -> SimulationSpec:

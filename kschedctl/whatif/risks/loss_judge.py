@@ -8,7 +8,6 @@ open, and has its drains and rollouts repeated in the same way.
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import cached_property, partial
@@ -367,7 +366,6 @@ class LossJudge:
         """Repeat the `origin` in another order. Return None if it does not converge, which its own repeats report."""
         origin = self._origin
         assert origin is not None
-        gc.collect(1)  # the last order's cluster is full of reference cycles, and the CLI defers collection
         order = numbered_order(self._options, number)
         (attempt,) = attempts(Question(problem=lambda _: ""), origin.base_session, self._options, origin.spec, [order])
         return attempt.result

@@ -5,7 +5,6 @@ Scripts rely on the exit code for the first pod. So replicas that do not fit are
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Collection
 from functools import cache
 from typing import Final
@@ -192,7 +191,6 @@ def _lazy_inspector(_: Session) -> DecisionInspector:
 
     @cache
     def inspector() -> DecisionInspector:
-        gc.collect(0)  # the CLI defers collection, and the diagnosis can reuse what applying the manifests left
         from kschedctl.reports.simulate.pending_inspection import Inspector
 
         return Inspector(keep_node_results=False).inspect

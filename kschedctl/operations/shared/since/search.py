@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import cached_property, partial
@@ -188,7 +187,6 @@ class _Search:
         if not self._trials_left:
             raise _OutOfTrialsError
         self._trials_left -= 1
-        gc.collect(0)  # the last trial is full of reference cycles, and the CLI defers automatic collection
         cluster = self._cluster
         loaded = LoadedCluster(inputs.objects, cluster.headers)
         loaded.cached(input_time, lambda: cluster.records.time)  # the objects that date the input may be gone
