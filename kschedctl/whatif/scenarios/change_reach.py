@@ -77,6 +77,8 @@ class ChangeReach:
         return {node.name for side in self._sides for node in side.api_state.nodes}
 
     def _nodes_of(self, workloads: set[WorkloadKey]) -> set[str]:
+        if not workloads:  # as after a new image, and `groups` would read every pod of both sides
+            return set()
         return set[str]().union(*map(self.hosts, workloads), *map(self.groups.nodes_of, workloads))
 
     @cached_property
