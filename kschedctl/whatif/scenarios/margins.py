@@ -86,7 +86,7 @@ def is_too_large(result: SimulationResult | Simulator) -> bool:
 def _lost_drains(impact: Impact) -> Iterator[LostMargin]:
     """Yield the PDBs that block a drain only after the change."""
     guarded_after = dict(_guarded_pods(impact.after.api_state))
-    guarded_before = dict(_guarded_pods(impact.before.api_state)) if guarded_after else {}
+    guarded_before = dict(_guarded_pods(impact.before.api_state, among=guarded_after))
     changed = {change.workload for change in impact.workloads}
     edited_namespaces = {key.namespace for key in impact.other_objects if key.kind == "PodDisruptionBudget"}
     suspects = {
@@ -119,10 +119,10 @@ def _blocked_evictions(result: SimulationResult, guarded: Mapping[str, Pod]) -> 
     return reasons
 
 
-def _guarded_pods(api_state: ApiState) -> Iterator[tuple[str, Pod]]:
+def _guarded_pods(api_state: ApiState, among: Container[str] | None = None) -> Iterator[tuple[str, Pod]]:
     """Yield each PDB that refuses an eviction now, with a pod. A lack of capacity is the margin of a lost node."""
     budgets = DisruptionBudgets(api_state)
-    for pdb in budgets.all:
+    for pdb in budgets.all if among is None else budgets.by_names(among):
         for pod in filter(pdb.selects, api_state.candidate_pods(pdb.source.namespace, pdb.selector).values()):
             if api_state.find(Node, pod.spec.node_name) and not is_daemon_set_pod(pod) and budgets.refusing(pod):
                 yield pdb.source.full_name, pod
