@@ -87,7 +87,7 @@ def test_replicas_over_resource_quota_are_not_created(run, effects, quota, why):
         run("simulate", *input_options([node("n1", cpu="9"), quota], [_web(3, "i:1")]), "--effects", effects)
     )
     assert code == 1
-    assert "PODS SCHEDULED PENDING NOT CREATED NODES Deployment/web 3 2 0 1" in output
+    assert "NEW PODS SCHEDULED NOT CREATED NODES Deployment/web 3 2 1" in output
     assert f"ResourceQuota default/q {why}" in output
 
 

@@ -97,4 +97,4 @@ def test_screen_counts_the_run_of_a_cron_job_only_if_it_is_changed(gate, cpu, fl
     done, result = gate(base, [app("web", 4), cases.cron_job(cpu)], "--no-fixes", *flags, with_base=not flags)
 
     assert (result["simulation"]["placed"], result["unchangedRunPods"]) == (3, count)
-    assert f"All {3 - count} pods scheduled" in done.out
+    assert f"all {3 - count} pods scheduled" in done.out

@@ -347,7 +347,7 @@ def disabled_preemption(attempt: FailedAttempt) -> Iterator[Remark]:
     if lowest := min(possible_victims, key=attrgetter("priority", "full_name"), default=None):
         yield Remark(
             "PreemptionDisabled",
-            f"it has preemptionPolicy: Never, so it does not evict the lower-priority pod {lowest.full_name}",
+            f"the pod has preemptionPolicy: Never, so it does not evict the lower-priority pod {lowest.full_name}",
         )
 
 
