@@ -82,6 +82,7 @@ class LossTrials:
         self._judge = LossJudge(simulator, tolerance.mode)
         self._tolerance = tolerance
         self._reach = reach
+        self._groups = reach.groups  # They must not be formed during a trial, which removes nodes.
         unit, count = tolerance.counts[0]
         self._failures = {loss.failed: loss for loss in possible_losses(simulator, unit, count)}
         self._known = known or KnownTrials(simulator)
@@ -132,7 +133,7 @@ class LossTrials:
         owners = {}
         for key, own_pods in by_workload(failure.pending).items():
             owner = owners[key] = result.api_state.ownership.top_owner(own_pods[0].pod)
-            nodes = self._reach.groups.group_of(key)
+            nodes = self._groups.group_of(key)
             without_room = [pod for pod in own_pods if pod.name in lacking]
             amounts[owner] += len(own_pods)
             amounts.update(
