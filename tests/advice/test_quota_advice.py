@@ -46,7 +46,8 @@ def test_advice_names_each_exceeded_limit(ask, command, kind):
 
 def test_capacity_headline_names_the_quota(ask):
     _, text = run(ask, COMMANDS[2], HARD)
-    assert text.startswith("✗ Only 2 more replicas of default/web fit, not 6: ResourceQuota default/team")
+    headline = "✗ Only 2 more replicas of default/web fit, not 6: after those 2, ResourceQuota default/team"
+    assert text.startswith(headline)
 
 
 def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):

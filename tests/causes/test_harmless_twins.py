@@ -46,6 +46,7 @@ WITHOUT_CLAIM = {
     "classless_volume",
     "with_cordon_purpose",
     "with_open_zones",
+    "with_wider_label",
     "port_conflicts",
     "planned_attach_limit",
     "with_unknown_host",
