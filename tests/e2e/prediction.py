@@ -58,6 +58,14 @@ class Snapshot:
     def predict(self, *arguments: str) -> Prediction:
         return Prediction(*arguments, "-c", str(self.path))
 
+    def with_old_jobs(self) -> "Snapshot":
+        """Backdate the Jobs, which the API server does not allow. A young one may be about to finish."""
+        snapshot = json.loads(self.path.read_text())
+        for job in (item for item in snapshot["items"] if item["kind"] == "Job"):
+            job["metadata"]["creationTimestamp"] = job["status"]["startTime"] = "2020-01-01T00:00:00Z"
+        self.path.write_text(json.dumps(snapshot))
+        return self
+
     def gate(self, expectations: dict, **fields) -> Prediction:
         header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "e2e"}}
         path = self.path.with_suffix(f".{'-'.join(expectations)}.json")

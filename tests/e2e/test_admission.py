@@ -146,7 +146,7 @@ def test_eviction_counts_toward_job_backoff_limit(cluster, case):
     cluster.apply(r.job(**fields))
     cluster.expect(batch=Pods(running=1))
     cluster.add_nodes("b1")
-    prediction = cluster.snapshot().predict("drain", "a1")
+    prediction = cluster.snapshot().with_old_jobs().predict("drain", "a1")
     assert cluster.drain("a1") == "drained"
     if fails:
         path = f"/apis/batch/v1/namespaces/{cluster.namespace}/jobs"

@@ -87,6 +87,8 @@ def only_node_is_drained(cluster, name):
     start(cluster, name)
     if name != "bare-pod":  # which needs --force
         cluster.apply(m.pdb("web", minAvailable=2))
+    if name == "job":
+        return "drain", "a1", "-c", str(cluster.snapshot().with_old_jobs().path)
     return "drain", "a1"
 
 

@@ -75,7 +75,9 @@ def test_pdb_that_fails_to_sync_blocks_drain(cluster):
     cluster.apply(m.pdb("batch", maxUnavailable=1))
     status = cluster.kubectl("get", "pdb/batch", "-o=jsonpath={.status.expectedPods} {.status.conditions[0].reason}")
     assert status == "0 SyncFailed"
-    drain(cluster, "blocked").check(passed=False, pending=0)
+    prediction = cluster.snapshot().with_old_jobs().predict("drain", "a1")
+    assert cluster.drain("a1") == "blocked"
+    prediction.check(passed=False, pending=0)
 
 
 def test_pod_selected_by_two_pdbs_cannot_be_evicted(cluster):
