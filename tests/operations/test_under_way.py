@@ -301,6 +301,13 @@ def test_drain(cluster, expected):
     assert_answer(ask("drain a1", cluster), expected)
 
 
+@pytest.mark.parametrize(("node", "is_called_empty"), [("a1", False), ("b1", True)])
+def test_drain_does_not_call_a_node_empty_if_its_pods_only_may_finish(node, is_called_empty):
+    cluster = [*NODES, m.pdb("none", minAvailable=1), *job("export", ["a1"], 1, backoffLimit=0)]
+
+    assert ("no pods" in " ".join(cli.ask(f"drain {node}", cluster).stdout.split())) is is_called_empty
+
+
 @pytest.mark.parametrize(
     ("message", "age", "verdict"), [(THROTTLED, 0.3, "unknown"), (THROTTLED, 60, "no"), ("not found", 0.3, "no")]
 )

@@ -13,6 +13,7 @@ from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title, without_step
 from kschedctl.reports.diagnostic.causes import cause_key
+from kschedctl.reports.diagnostic.findings import ranked_doubts
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, blocked_drain_state, predicted_state
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, HeldByBudget, PassingDrain
@@ -98,8 +99,10 @@ def _evidence(report: Drain) -> Iterator[str]:
     if report.possible and report.verdict != "no" and not report.upgrade:
         count = len(report.evicted)
         timing = f" in {report.waves} waves" if report.waves > 1 else " at the same time" if count > 1 else ""
-        evicted = f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} evicted{timing}."
-        yield evicted if count else "There are no pods to evict."
+        if count:
+            yield f"{plural(count, 'pod')} {'is' if count == 1 else 'are'} evicted{timing}."
+        elif not ranked_doubts(report.cluster.caveats):  # a doubt can be about pods that the node has now
+            yield "There are no pods to evict."
 
 
 def _stall_warnings(report: Drain, entries: Sequence[Blocked]) -> Iterator[str]:
