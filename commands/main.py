@@ -10,7 +10,7 @@ def run(arguments: Sequence[str] | None = None) -> None:
     if arguments is None:
         # Most objects live until exit, so collections are rare. But a finished simulation is full of reference
         # cycles, and often outlives one of them, so the older generations follow soon.
-        gc.set_threshold(200_000, 2, 2)
+        gc.set_threshold(100_000, 2, 2)
     try:
         from .program import run as run_program
 
