@@ -75,7 +75,8 @@ def commands_of_change(
             merge = definitions.merge_of(change)
             for_manifest, for_live = merge.split(change.operations) if merge else (change.operations, ())
             commands = [patch_command(target, merge.live, for_live)] if merge and for_live else []
-            can_patch_file = bool(for_manifest) and file not in definitions.unpatchable_files
+            is_patchable = file not in definitions.unpatchable_files and not definitions.overriding_file(change)
+            can_patch_file = bool(for_manifest) and is_patchable
             return [*commands, kubectl.patch_file(file, for_manifest)] if can_patch_file else commands
         case AddObject(manifest):
             return [kubectl.create(target, manifest)]

@@ -116,6 +116,13 @@ class Definitions(Struct, frozen=True, dict=True):
         locations = self.release.source_locations
         return locations[index].file if locations and index is not None else None
 
+    def overriding_file(self, change: Change) -> str | None:
+        """Return where the user has patched what a change edits in a manifest, so that editing that has no effect."""
+        index = manifest_index(self.release.objects, change.reference) if isinstance(change, JsonPatch) else None
+        document = None if index is None else self.release.written_document(index)
+        place = document.patched_at([operation["path"] for operation in self.as_patch(change)]) if document else None
+        return place.file if place else None
+
     def merge_of(self, change: Change) -> Merge | None:
         """Return how the object of a patch is merged into the live one, if the input shows that."""
         return self.release.merges.get(reference_key(change.reference)) if isinstance(change, JsonPatch) else None

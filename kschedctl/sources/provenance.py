@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
+from kschedctl.objects.json_patch import value_at
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.position import DocumentPosition
+
+COMMAND_LINE: Final = "on the command line"
+"""Stands for the file of what an option has set."""
 
 
 class DocumentOrigin(Struct):
@@ -62,6 +66,13 @@ class ManifestDocument(Struct, frozen=True):
     def place(self) -> Place:
         """Its source location."""
         return self.position.place_of_object(self.path)
+
+    def patched_at(self, paths: Sequence[str]) -> Place | None:
+        """Return the user's last change that wrote one of some JSON Pointers. It overrides the manifest's file."""
+        for place, earlier in reversed(self.patches):
+            if any(value_at(earlier, path) != value_at(self.data, path) for path in paths):
+                return place or Place(COMMAND_LINE)
+        return None
 
 
 def select_documents(documents: Iterable[ManifestDocument], kept: Sequence[int]) -> Iterator[ManifestDocument]:

@@ -143,6 +143,11 @@ class ManifestSet(Struct, frozen=True):
         merge = self.merges.get(key_of(self.objects[indexes[0]])) if self.merges and indexes else None
         return replace(document, data=merge.written) if merge and merge.merged is document.data else document
 
+    def written_document(self, index: int) -> ManifestDocument | None:
+        """Return the document of one of the `objects` as its file has it, or None if none was loaded."""
+        documents = self.raw_input.documents if self.raw_input else ()
+        return next((self.as_written(document) for document in documents if index in document.object_indexes), None)
+
     @property
     def skipped_directories(self) -> Sequence[str]:
         """Subdirectories that hold manifests but were not read."""

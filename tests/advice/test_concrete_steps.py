@@ -1,12 +1,17 @@
 """A step names its value and has a command if the input shows that value. Without such evidence, none is guessed."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from kschedctl.advice.kubectl import for_all_nodes
+from tests.support import cli
 from tests.support import kueue as k
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, labeled, web
+from tests.support.server_cases import limit_range
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -134,3 +139,43 @@ def test_nodes_share_a_command_unless_that_reorders_their_own(arguments, joined)
     commands = for_all_nodes([f"kubectl label node {words}" for words in arguments])
 
     assert commands == [f"kubectl label node {words}" for words in joined]
+
+
+LARGE = {"spec": {"template": {"spec": {"containers": [{"name": "main", "resources": {"requests": {"cpu": "20"}}}]}}}}
+
+
+@pytest.mark.parametrize(
+    ("options", "file"),
+    [
+        (["--changes", "large.json"], "large.json"),
+        (["--strategic-patch", f"shop/deploy/web={json.dumps(LARGE)}"], "on the command line"),
+    ],
+)
+def test_value_that_a_patch_overrides_is_not_corrected_in_the_manifest(options, file):
+    Path("large.json").write_text(json.dumps([{"strategic-patch": {"object": "shop/deploy/web", "patch": LARGE}}]))
+    release = [m.deployment("web", 1, m.pod_spec(200))]
+
+    fix = cli.ask_json("gate", [m.node("a1"), *release], release, *options).report["fixes"][0]
+
+    (step,) = fix["steps"]
+    assert [edit["file"] for edit in step["edits"]] == [change["file"] for change in fix["changes"]] == [file]
+    assert step["commands"] == []
+
+
+@pytest.mark.parametrize(
+    "policy",
+    [
+        limit_range(default={"cpu": "200m"}),
+        limit_range(min={"cpu": "1"}),
+        limit_range(max={"cpu": "200m"}),
+        limit_range(default={"cpu": "2"}, maxLimitRequestRatio={"cpu": "2"}),
+        m.quota({"limits.memory": "1Gi"}),
+    ],
+)
+def test_workload_that_only_a_change_adds_gets_no_patch(policy):
+    Path("added.json").write_text(json.dumps([{"add-object": m.deployment("web", 1, m.pod_spec(500))}]))
+
+    result = cli.ask_json("simulate", [m.node("a1"), policy], (), "--changes", "added.json")
+
+    assert (result.report["verdict"], result.stderr) == ("no", "")
+    assert "Deployment" not in [first_write(fix)[0] for fix in result.report["fixes"]]

@@ -102,7 +102,8 @@ def _edit_manifest(change: FixChange) -> bool:
         return False
     path = Path(change.file)
     documents = list(filter(None, yaml.load_all(path.read_text(), _TextLoader)))
-    for item in (item for document in documents for item in document.get("items", [document])):
+    manifests = (document for document in documents if isinstance(document, dict))  # a list holds changes
+    for item in (item for document in manifests for item in document.get("items", [document])):
         metadata, target = item.get("metadata", {}), change.object
         is_named = (item.get("kind"), metadata.get("name")) == (target.kind, target.name)
         if is_named and metadata.get("namespace", target.namespace) == target.namespace:

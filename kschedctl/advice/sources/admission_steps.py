@@ -267,10 +267,13 @@ def workloads_with_uncreated_pods(failures: Failures) -> Iterator[tuple[Workload
     """Yield the key, one such pod and the object of each built-in workload whose pods cannot be created.
 
     A workload whose template is embedded in a custom resource is skipped, because the usual patch paths do not apply.
+    So is one that only a change adds, because the input has nothing to patch.
     """
     pods = {pod.workload: pod for pod in failures.pods if pod.reason and pod.reason.stage is Stage.CREATE}
     for key, pod in pods.items():
         workload = failures.results[0].api_state.ownership.workload(key)
+        if not failures.definitions.has(Reference(*key)):
+            continue
         if isinstance(workload, WORKLOAD_TYPES) and embedded_template_path(workload) is None:
             yield key, pod, workload
 

@@ -235,9 +235,12 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
     else:
         subject = NamedObject(kind="Option", name="--autoscale")
     live_patch = definitions.kept_field_patch(change)
+    file = None
+    if target and isinstance(change, JsonPatch) and not live_patch:
+        file = definitions.overriding_file(change) or definitions.file_of(target)
     return FixChange(
         object=subject,
-        file=definitions.file_of(target) if target and isinstance(change, JsonPatch) and not live_patch else None,
+        file=file,
         patch=list(map(dict, live_patch or definitions.as_patch(change))),
         commands=commands,
         entry=dict(change_entry(definitions.as_sent(change))),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from typing import Any, cast
+from typing import Any
 
 from kschedctl.causes.base import named
 from kschedctl.errors import Place
-from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer, value_at
+from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer
 from kschedctl.reports.fixes import HelmValue, ManifestEdit
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.manifest_edits import TextEdit, text_edits
@@ -32,10 +32,8 @@ class ReleaseEditor:
 
     def _patch_edits(self, patch: JsonPatch) -> Iterator[ManifestEdit]:
         index = manifest_index(self._release.objects, patch.reference)
-        if index is None or self._release.raw_input is None:
+        if index is None or (document := self._release.written_document(index)) is None:
             return
-        document = next(document for document in self._release.raw_input.documents if index in document.object_indexes)
-        document = self._release.as_written(document)
         key = reference_key(patch.reference)
         if merge := self._release.merges.get(key):
             patch = JsonPatch(patch.reference, merge.split(patch.operations)[0])
@@ -90,13 +88,11 @@ def _helm_value(document: ManifestDocument, edit: TextEdit) -> HelmValue | None:
 
 
 def _patched_at(document: ManifestDocument, fix_patch: JsonPatch, parent: FieldPath) -> Place | None:
-    """Return the user's last change that wrote what a fix edits under `parent`. It overrides the manifest's file."""
+    """Return the user's change that wrote what a fix edits under `parent`."""
     paths = [operation["path"] for operation in fix_patch.operations]
-    paths = [path for path in paths if path.startswith(f"{pointer(*parent)}/")] or [pointer(*parent)]
-    for place, earlier in reversed(document.patches):
-        if any(value_at(earlier, path) != value_at(document.data, path) for path in paths):
-            return cast("Place | None", place)
-    return None
+    return document.patched_at(
+        [path for path in paths if path.startswith(f"{pointer(*parent)}/")] or [pointer(*parent)]
+    )
 
 
 def _as_json(data: Any) -> Any:

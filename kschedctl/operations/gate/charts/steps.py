@@ -30,6 +30,7 @@ from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.fixes import FixReport, HelmValue, ManifestEdit, RemedyChange
 from kschedctl.reports.gate.model import ScenarioResult
 from kschedctl.sources.line_map import path_text
+from kschedctl.sources.provenance import COMMAND_LINE
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change, Delete
@@ -39,7 +40,6 @@ _MAX_FIXES: Final = 4
 """Each takes a few renderings and a run of the gate."""
 _MAX_SIZES: Final = 3
 _MAX_WORD_LENGTH: Final = 72
-_COMMAND_LINE: Final = "on the command line"
 
 AskAgain = Callable[[Sequence[Change], Sequence[ValueChange]], ScenarioRun]
 
@@ -171,8 +171,8 @@ class ChartSteps:
 
     def _step(self, step: RemedyChange, changes: Sequence[tuple[NamedObject, ValueChange]]) -> RemedyChange:
         described = [self._edit(subject, change) for subject, change in changes]
-        flags = [line for edit, _ in described if edit.file == _COMMAND_LINE for line in edit.added]
-        edits = [edit for edit, _ in described if edit.file != _COMMAND_LINE or not edit.added]
+        flags = [line for edit, _ in described if edit.file == COMMAND_LINE for line in edit.added]
+        edits = [edit for edit, _ in described if edit.file != COMMAND_LINE or not edit.added]
         consequence = step.consequence
         if flags:
             if self._session.reuses_values_implicitly:
@@ -180,7 +180,7 @@ class ChartSteps:
                 consequence = join_sentences(
                     consequence, "Without the last flag, Helm would drop the deployed values."
                 )
-            edits.append(ManifestEdit(object=changes[0][0], file=_COMMAND_LINE, added=flags, is_easy_to_find=True))
+            edits.append(ManifestEdit(object=changes[0][0], file=COMMAND_LINE, added=flags, is_easy_to_find=True))
         in_files = [phrase for _, phrase in described if phrase not in flags]
         phrases = [*in_files, " ".join(flags)]
         if any(len(word) > _MAX_WORD_LENGTH for word in " ".join(flags).split()):  # a sentence would wrap within it
@@ -200,11 +200,11 @@ class ChartSteps:
         if origin is None:
             if change.is_removal:
                 edit = ManifestEdit(
-                    object=subject, file=_COMMAND_LINE, removed=[f"--set {key}=..."], is_easy_to_find=True
+                    object=subject, file=COMMAND_LINE, removed=[f"--set {key}=..."], is_easy_to_find=True
                 )
                 return edit, f"no --set for {key}"
             flag = str(Assignment.of(change.key, change.value))
-            return ManifestEdit(object=subject, file=_COMMAND_LINE, added=[flag], is_easy_to_find=True), flag
+            return ManifestEdit(object=subject, file=COMMAND_LINE, added=[flag], is_easy_to_find=True), flag
         line = origin.line_of(change.key)
         removed = [_entry(change.key[-1], value_of(origin.data, change.key))]
         added = [] if change.is_removal else [_entry(change.key[-1], change.value)]
