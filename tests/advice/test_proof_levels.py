@@ -6,11 +6,14 @@ from itertools import product
 from pathlib import Path
 from typing import get_args
 
+import msgspec
 import pytest
 
 from kschedctl.advice.fix import Fix, FixReach, Proof
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.reports.diagnostic.next_step import proof_label
+from kschedctl.reports.fixes import FixReport
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, container, labeled, patched, web
@@ -164,6 +167,13 @@ def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):
     )
 
     assert next_step(reduced) == next_step(report)
+
+
+@pytest.mark.parametrize("proof", CASES)
+def test_plain_label_needs_a_pass_or_names_what_remains(proof):
+    fix = msgspec.convert(CASES[proof][0].run().report["fixes"][0], FixReport)
+
+    assert proof_label(fix) != "tested" or proof in ("passes", "partial")
 
 
 def test_corrected_priority_class_passes_in_explain():

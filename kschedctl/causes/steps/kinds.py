@@ -26,7 +26,7 @@ def step_label(proof: Proof | None, extent: str = "") -> str:
     """
     if proof is None:
         return ""
-    if proof == "assumed":
+    if proof in ("assumed", "some-orders"):
         return "partly tested"
     return f"tested {'for one pod' if proof == 'one-pod' else extent}".rstrip()
 
