@@ -14,7 +14,6 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
-from kschedctl._compat import finder as _finder
 from kschedctl._version import __version__ as __version__
 
 if TYPE_CHECKING:
@@ -205,13 +204,9 @@ def __getattr__(name: str) -> Any:
     for module, names in _EXPORTS.items():
         if name in names:
             value = globals()[name] = getattr(import_module(f"kschedctl.{module}"), name)
-            _finder.add_module_members(name, value)
             return value
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *__all__})
-
-
-_finder.install()

@@ -24,7 +24,7 @@ def modules_in(package):
 standard_library = [name for name in sorted(sys.stdlib_module_names) if name not in EXCLUDED and find_spec(name)]
 analysis = Analysis(
     ["launcher.py"],
-    # kschedctl imports its commands, writers and compatibility aliases by name.
+    # kschedctl imports its commands and writers by name.
     hiddenimports=[*modules_in("kschedctl"), *standard_library],
     datas=[*collect_data_files("kschedctl"), *copy_metadata("mcp")],
     excludes=EXCLUDED,

@@ -142,7 +142,7 @@ def test_action_keeps_its_inputs():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::ResourceWarning")  # the programs leave pipes open until they exit
-@pytest.mark.parametrize("name", ["assistant.py", "completing.py", "fixes.py", "metrics.py", "rendering.py"])
+@pytest.mark.parametrize("name", ["assistant.py", "completing.py", "fixes.py", "metrics.py"])
 def test_assertions_of_recorded_program_hold(run_line, monkeypatch, name):
     for folder in (Path(sys.executable).parent, Path("bin").resolve()):
         monkeypatch.setenv("PATH", str(folder), prepend=os.pathsep)

@@ -40,7 +40,7 @@ def test_every_note_of_a_snapshot_header_has_a_check():
 
 
 def test_no_command_builds_a_caveat_of_its_own():
-    builders = {path.name for path in SOURCES if "_compat" not in path.parts and calls(path, "Caveat")}
+    builders = {path.name for path in SOURCES if calls(path, "Caveat")}
     assert builders == {"model.py", "summaries.py"}
 
 

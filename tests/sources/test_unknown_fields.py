@@ -119,7 +119,7 @@ def test_valid_fields_are_not_reported(spec):
 
 
 def scenarios():
-    for file in sorted((ROOT / "fixtures/conformance").rglob("*.jsonl.gz")):
+    for file in sorted((ROOT / "kschedctl/conformance/golden").rglob("*.jsonl.gz")):
         with gzip.open(file) as lines:
             yield from (json.loads(line)["scenario"] for line in lines)
 
@@ -138,7 +138,7 @@ def test_conformance_objects_have_no_unknown_fields():
 MANIFESTS = sorted(
     path
     for path in find_fixtures("*.yaml")
-    if path.parent.name not in ("gate-release", "conformance", "old-configurations")
+    if path.parent.name not in ("gate-release", "old-configurations")
     and path.name not in ("config.yaml", "scenario.yaml", "growth.yaml", "spare-node.yaml")
 )
 

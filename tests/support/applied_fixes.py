@@ -8,11 +8,12 @@ from typing import Any
 
 import msgspec
 
-from kschedctl._compat.pod_search import one_pod_fixes
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.definitions import Definitions
 from kschedctl.advice.fix import Fix
 from kschedctl.advice.group_candidates import GroupAdvice
+from kschedctl.advice.question import PodToFix
+from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
@@ -35,10 +36,17 @@ from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.object_changes import reference_key
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.workloads.manifest_set import ManifestSet
 
 Data = dict[str, Any]
+
+
+def one_pod_fixes(pod_trials, target, definitions) -> list[Fix]:
+    """Return tested candidates as fixes."""
+    blocked = PodToFix(Pod(), reference_key(target.target.path), target, group_fixes=list(pod_trials))
+    return fixes_for_one_cycle(blocked, CandidateFinder(definitions, limits=FULL_LIMITS))
 
 
 def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:

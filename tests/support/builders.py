@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from pkgutil import resolve_name
 from typing import Any
 
 import msgspec
@@ -217,8 +216,3 @@ def victims(decision: Decision) -> dict[str, list[str]]:
     names = decision.cluster.nodes.names
     records = decision.cluster.pods.records
     return {names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()}
-
-
-def old(path: str) -> Any:
-    """Resolve a path from an earlier release, relative to `kschedctl`. Importing it would warn at collection."""
-    return resolve_name(f"kschedctl.{path}")

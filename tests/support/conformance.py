@@ -29,7 +29,7 @@ KNOWN_MESSAGE_AGREEMENT: Final[dict[str, tuple[float, str]]] = {
 }
 """Like `KNOWN_AGREEMENT`, for the error messages of the pods that the API server rejects."""
 
-CORPUS = Path(__file__).parents[2] / "fixtures" / "conformance"
+CORPUS = Path(__file__).parents[2] / "kschedctl" / "conformance" / "golden"
 CATEGORIES = sorted(path.name.removesuffix(".jsonl.gz") for path in CORPUS.glob("*.jsonl.gz"))
 
 

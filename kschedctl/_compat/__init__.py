@@ -1,1 +1,0 @@
-"""Keep programs working that were written against earlier releases."""

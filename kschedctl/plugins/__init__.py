@@ -1,0 +1,1 @@
+"""The built-in scheduler plugins, for programs that add their own."""

@@ -1,1 +1,0 @@
-# For type checkers only. At run time, `_compat.finder` serves this path as `kschedctl.scheduler.plugins`.
