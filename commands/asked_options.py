@@ -92,7 +92,7 @@ def wide_command() -> str:
 
 def with_asked_options(cluster: Cluster) -> Cluster:
     """Return a cluster whose reports know the command line, unless a scenario or a chart states a part of it."""
-    from kschedctl.findings.checks.cluster_input import OPTION_WITHOUT_EFFECT
+    from kschedctl.diagnosis.findings.checks.cluster_input import OPTION_WITHOUT_EFFECT
     from kschedctl.reports.summaries import caveat_of
 
     if (running := _running_command.get()) is None:

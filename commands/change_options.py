@@ -16,10 +16,10 @@ from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from .option_order import interleave_values
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.workloads.manifest_set import ManifestSet
     from kschedctl.operations.cluster import Cluster
     from kschedctl.whatif.changes.change_context import ChangeContext
     from kschedctl.whatif.changes.changes import Change
-    from kschedctl.workloads.manifest_set import ManifestSet
 
 Texts = list[str] | None
 

@@ -10,8 +10,8 @@ import typer
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, parse_feature_gates
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.versions import DEFAULT, parse_feature_gates
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -32,7 +32,7 @@ from .options import (
 )
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+    from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
 
 WRITERS = REPORT_KINDS["ConfigurationVerdict"].writers
 

@@ -21,7 +21,7 @@ def parse_seconds(duration_text: str) -> float:
     try:
         seconds = float(duration_text)
     except ValueError:
-        from kschedctl.scheduler.framework.configuration.duration import parse_duration
+        from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
 
         try:
             seconds = parse_duration(duration_text) / 1e9

@@ -95,7 +95,7 @@ class SuggestionOptions(Struct, frozen=True):
 
     def fix_costs(self) -> Mapping[str, float]:
         """Return the cost of each kind of fix, from `--costs` or the defaults."""
-        from kschedctl.causes.steps.costs import COSTS, parse_costs
+        from kschedctl.diagnosis.causes.steps.costs import COSTS, parse_costs
         from kschedctl.sources.document import load_document
 
         return COSTS if self.costs is None else parse_costs(load_document(str(self.costs)).data, str(self.costs))
@@ -141,7 +141,7 @@ def explain(
     uncertain result also gives 2. For a workload, the code includes one more replica. For a manifest, it is about the
     first replica, and others that do not fit make the result uncertain.
     """
-    from kschedctl.advice.search_limits import FULL_LIMITS, default_limits_for
+    from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS, default_limits_for
     from kschedctl.operations.explain.api import explain_request
     from kschedctl.operations.scheduler import parse_version_pair
     from kschedctl.reports.explain.pending_overview import explain_headline

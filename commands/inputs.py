@@ -15,19 +15,19 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
+from kschedctl.control_plane.autoscaling.settings import read_instance_types, read_node_groups
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.extenders.transport import Transport
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.framework.versions import parse_feature_gates
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import load_plugin
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ClusterError, InputError, KschedError, Place, UsageError, printable_path
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.scheduler import WrittenScheduler, parse_version_pair, read_scheduler_settings
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.extenders.transport import Transport
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduler.framework.versions import parse_feature_gates
-from kschedctl.scheduler.plugins.out_of_tree import load_plugin
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.load import LoadedObjects, concat_loaded, load
 from kschedctl.sources.namespacing import explicit_namespace
 
@@ -36,8 +36,8 @@ from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.scheduler.framework.timings import Timings
     from kschedctl.live import Connection
-    from kschedctl.scheduler.framework.timings import Timings
     from kschedctl.sources.custom_workloads import PodTemplates
 
     from .question_scope import QuestionScope
@@ -348,8 +348,8 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
     recording_path = options.extender_recording
     if not options.allow_extenders:
         return _replay_transport(recording_path)
-    from kschedctl.scheduler.extenders.http import HttpTransport, extender_hosts
-    from kschedctl.scheduler.extenders.recording import RecordingTransport
+    from kschedctl.control_plane.scheduler.extenders.http import HttpTransport, extender_hosts
+    from kschedctl.control_plane.scheduler.extenders.recording import RecordingTransport
 
     if configuration.extenders:
         extender_addresses = ", ".join(extender_hosts(configuration.extenders))
@@ -362,7 +362,7 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
 def _replay_transport(recording_path: Path | None) -> Transport | None:
     if recording_path is None:
         return None
-    from kschedctl.scheduler.extenders.recording import ReplayTransport
+    from kschedctl.control_plane.scheduler.extenders.recording import ReplayTransport
 
     if not os.path.exists(recording_path):
         hint = "Add --allow-extenders to call the extenders and record their responses."

@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import json
 
 import kschedctl as api
-from kschedctl.advice.search_limits import default_limits_for
+from kschedctl.diagnosis.advice.search_limits import default_limits_for
 from kschedctl.errors import UsageError
 from kschedctl.operations.explain.api import explain_request
 from kschedctl.operations.explain.node import list_nodes

@@ -13,9 +13,9 @@ import typer
 from msgspec import Struct
 from msgspec.structs import fields, force_setattr, replace
 
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, SUPPORTED
 from kschedctl.errors import UsageError
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.framework.versions import DEFAULT, SUPPORTED
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.writers.formats import Format
 
@@ -478,7 +478,7 @@ class ReportOptions(HtmlOutputOptions, frozen=True):
         """Reject unknown caveat ids."""
         super().__post_init__()
         for name in self.allowed:
-            from kschedctl.findings.registry import check_caveat_id  # slow to import
+            from kschedctl.diagnosis.findings.registry import check_caveat_id  # slow to import
 
             check_caveat_id(name)
 

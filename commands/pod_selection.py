@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.diagnosis.findings.checks.past_preemptions import may_have_evictions
 from kschedctl.errors import UsageError
-from kschedctl.findings.checks.past_preemptions import may_have_evictions
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -37,7 +38,6 @@ from kschedctl.reports.model import Caveat, NamedObject, Report
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.sources.paths import rereadable
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
-from kschedctl.workloads.readiness import is_ready
 from kschedctl.writers.formats import Format
 
 from .change_options import PreparedChanges
@@ -47,12 +47,12 @@ from .pod_arguments import split_arguments
 from .question_scope import QuestionScope
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+    from kschedctl.control_plane.scheduler.framework.timings import Timings
     from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.explain.shortfalls import StuckWorkloads
     from kschedctl.reports.versions.model import ExplanationVersions
-    from kschedctl.scheduler.cache.pod_table import PodRecord
-    from kschedctl.scheduler.framework.timings import Timings
 
 A = TypeVar("A", bound=Report)
 

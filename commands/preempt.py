@@ -77,7 +77,7 @@ def preempt(
     """
     from msgspec.structs import replace
 
-    from kschedctl.advice.search_limits import default_limits_for
+    from kschedctl.diagnosis.advice.search_limits import default_limits_for
     from kschedctl.operations.preempt.api import evaluate_preemption, preempt_together
     from kschedctl.reports.explain.pending_overview import preempt_headline
 

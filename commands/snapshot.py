@@ -172,10 +172,10 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     loaded_objects = load_paths(inputs)
     info = snapshot_info(loaded_objects, inputs)
     if info.pods.pending and not are_nodes_forbidden(loaded_objects.headers):
-        from kschedctl.advice.pending_events import simulated_messages
+        from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+        from kschedctl.diagnosis.advice.pending_events import simulated_messages
         from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
-        from kschedctl.scheduler.cycle.options import SchedulingOptions
 
         try:
             if recorded := recorded_messages(loaded_objects):

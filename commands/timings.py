@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from .options import TimingOptions
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.framework.timings import Timings
+    from kschedctl.control_plane.scheduler.framework.timings import Timings
 
 
 @contextmanager
@@ -19,7 +19,7 @@ def collect_timings(options: TimingOptions) -> Iterator[Timings | None]:
     if not options.timings and options.metrics_file is None:
         yield None
         return
-    from kschedctl.scheduler.framework.timings import Timings
+    from kschedctl.control_plane.scheduler.framework.timings import Timings
 
     from .messages import print_stderr
 

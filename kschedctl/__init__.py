@@ -17,6 +17,9 @@ from typing import TYPE_CHECKING, Any, Final
 from kschedctl._version import __version__ as __version__
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+    from kschedctl.control_plane.scheduler.framework.registry import Registry
+    from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
     from kschedctl.errors import KschedError, SuggestionWarning
     from kschedctl.gitops.charts.options import HelmOptions
     from kschedctl.objects.node import Taint
@@ -40,9 +43,6 @@ if TYPE_CHECKING:
     from kschedctl.operations.transaction import Transaction, pods_in
     from kschedctl.operations.translate_config import translation_of
     from kschedctl.parallel import Workers
-    from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-    from kschedctl.scheduler.framework.registry import Registry
-    from kschedctl.scheduler.plugins.registry import IN_TREE
     from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
     from kschedctl.whatif.capacity.headroom import Headroom
     from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
@@ -146,11 +146,11 @@ __all__ = [
 
 _EXPORTS: Final = {
     "errors": ("KschedError", "SuggestionWarning"),
-    "scheduler.framework.registry": ("Registry",),
+    "control_plane.scheduler.framework.registry": ("Registry",),
     "objects.node": ("Taint",),
     "observer": ("Observer",),
     "parallel": ("Workers",),
-    "scheduler.plugins.registry": ("IN_TREE",),
+    "control_plane.scheduler.plugins.registry": ("IN_TREE",),
     "operations.capacity.api": ("CapacityQuestion", "capacity"),
     "operations.check.api": ("CheckQuestion", "check"),
     "operations.cluster": ("Cluster",),
@@ -170,7 +170,7 @@ _EXPORTS: Final = {
     "writers.default_view": ("summarize",),
     "operations.translate_config": ("translation_of",),
     "gitops.charts.options": ("HelmOptions",),
-    "scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
+    "control_plane.scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
     "operations.capacity.overview": ("OverviewQuestion", "capacity_overview"),
     "whatif.capacity.headroom": ("Headroom",),

@@ -11,17 +11,15 @@
 `kschedctl.testing` checks a plugin against the contract.
 """
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.pod_requests import to_resource_units
-from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
-from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.node_plugin import Never, NodeInfo, NodePlugin
-from kschedctl.scheduler.framework.plugin import (
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import PluginArgs
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.node_plugin import Never, NodeInfo, NodePlugin
+from kschedctl.control_plane.scheduler.framework.plugin import (
     PERMITTED,
     PermitResult,
     Plugin,
@@ -29,10 +27,12 @@ from kschedctl.scheduler.framework.plugin import (
     PreFilterResult,
     PreScoreResult,
 )
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
-from kschedctl.scheduler.framework.rejection_cause import Cause
-from kschedctl.scheduler.framework.status import Code, Detail, Status
-from kschedctl.scheduler.framework.verdicts import PASS, Verdicts
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
+from kschedctl.control_plane.scheduler.framework.status import Code, Detail, Status
+from kschedctl.control_plane.scheduler.framework.verdicts import PASS, Verdicts
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
 
 __all__ = [
     "PASS",

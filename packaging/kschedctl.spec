@@ -29,7 +29,7 @@ analysis = Analysis(
     datas=[*collect_data_files("kschedctl"), *copy_metadata("mcp")],
     excludes=EXCLUDED,
     # The supported versions are found by listing this package's source files.
-    module_collection_mode={"kschedctl.scheduler.framework.versions": "pyz+py"},
+    module_collection_mode={"kschedctl.control_plane.scheduler.framework.versions": "pyz+py"},
 )
 executable = EXE(PYZ(analysis.pure), analysis.scripts, name="kschedctl", exclude_binaries=True)
 bundle = COLLECT(executable, analysis.binaries, analysis.datas, name="kschedctl")

@@ -121,7 +121,7 @@ def sample(request):
 def without_fixes():
     """Skip the search for fixes in the rest of a module whose tests read only verdicts and placements."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("kschedctl.advice.trials._MAX_RUNS", 0)
+        patch.setattr("kschedctl.diagnosis.advice.trials._MAX_RUNS", 0)
         yield
 
 
@@ -151,7 +151,7 @@ def _disable_short_timers():
     """Keep a slow machine from timing out a connection or moving a sweep to other processes."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("kschedctl.live.connection._CONNECT_SECONDS", clock.NEVER)
-        patch.setattr("kschedctl.scheduler.extenders.http._seconds_left", lambda deadline: clock.NEVER)
+        patch.setattr("kschedctl.control_plane.scheduler.extenders.http._seconds_left", lambda deadline: clock.NEVER)
         patch.setattr("kschedctl.parallel.monotonic", lambda: 0.0)
         patch.setattr("kschedctl.parallel.forks.monotonic", lambda: 0.0)
         yield

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.conformance.golden_format import GoldenResult
-from kschedctl.scheduler.plugins.default_preemption import DefaultPreemption
+from kschedctl.control_plane.scheduler.plugins.default_preemption import DefaultPreemption
 
 FieldExtractor = Callable[[GoldenResult], Any]
 

@@ -10,13 +10,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.conformance.scripted_extender import ScriptedExtender
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.extenders.transport import ExtenderVerb
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.extenders.transport import ExtenderVerb
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
 
 _REAL_CYCLE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False)
 

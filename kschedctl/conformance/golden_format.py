@@ -6,10 +6,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.framework.scoring import ScorePhase
-from kschedctl.scheduler.framework.status import Status
-from kschedctl.scheduler.preemption.result import PreemptionResult
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.framework.scoring import ScorePhase
+from kschedctl.control_plane.scheduler.framework.status import Status
+from kschedctl.control_plane.scheduler.preemption.result import PreemptionResult
 
 GoldenResult = dict[str, Any]
 

@@ -6,17 +6,18 @@ from typing import Any, Final, Literal
 
 from msgspec import Struct, field
 
-from kschedctl.autoscaling.instance_types.model import InstanceType
-from kschedctl.autoscaling.karpenter.cluster_view import state_nodes
-from kschedctl.autoscaling.karpenter.daemon_set_pods import daemon_pods
-from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
-from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
-from kschedctl.autoscaling.karpenter.node_claim_template import unusable_reason
-from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable
-from kschedctl.autoscaling.karpenter.provisioner import Provisioner
-from kschedctl.autoscaling.karpenter.requirements import ValueSet
-from kschedctl.autoscaling.karpenter.resources import in_scheduler_units, sum_amounts
-from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
+from kschedctl.control_plane.autoscaling.instance_types.model import InstanceType
+from kschedctl.control_plane.autoscaling.karpenter.cluster_view import state_nodes
+from kschedctl.control_plane.autoscaling.karpenter.daemon_set_pods import daemon_pods
+from kschedctl.control_plane.autoscaling.karpenter.hosts import PlannedClaim
+from kschedctl.control_plane.autoscaling.karpenter.instance_type_table import InstanceTypeTable
+from kschedctl.control_plane.autoscaling.karpenter.node_claim_template import unusable_reason
+from kschedctl.control_plane.autoscaling.karpenter.pod_batch import is_provisionable
+from kschedctl.control_plane.autoscaling.karpenter.provisioner import Provisioner
+from kschedctl.control_plane.autoscaling.karpenter.requirements import ValueSet
+from kschedctl.control_plane.autoscaling.karpenter.resources import in_scheduler_units, sum_amounts
+from kschedctl.control_plane.autoscaling.karpenter.settings import KarpenterSettings
+from kschedctl.control_plane.scheduler.cache.start_times import parse_start_time
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import INITIALIZED, REGISTERED
@@ -25,7 +26,6 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.add_on_versions import Version
-from kschedctl.scheduler.cache.start_times import parse_start_time
 from kschedctl.simulation.store import Store
 
 _RECORDED_AT: Final = parse_start_time("2026-01-02T00:00:00Z")

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.kueue.job_framework import construct_workload, job_pod_set, with_flavors
-from kschedctl.kueue.manager import QueueManager
-from kschedctl.kueue.pod_resources import to_amounts
-from kschedctl.kueue.waiting import Waiting
-from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.control_plane.kueue.job_framework import construct_workload, job_pod_set, with_flavors
+from kschedctl.control_plane.kueue.manager import QueueManager
+from kschedctl.control_plane.kueue.pod_resources import to_amounts
+from kschedctl.control_plane.kueue.waiting import Waiting
+from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kueue import DEFAULT_QUEUE, KueueWorkload, LocalQueue, is_queued
 from kschedctl.objects.meta import TopLevel

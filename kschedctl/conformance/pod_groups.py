@@ -6,19 +6,19 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct, field
 
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.golden_format import GoldenResult, filter_statuses
 from kschedctl.conformance.scenario import GoldenScenario
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.framework.versions import GroupCycle
+from kschedctl.control_plane.scheduler.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
+from kschedctl.control_plane.scheduler.gangs.queue_run import DecisionEffects, QueueRun
+from kschedctl.control_plane.scheduler.gangs.result import PlacementResult
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
-from kschedctl.scheduler.cache.pod_group_members import pod_group_key
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduler.framework.versions import GroupCycle
-from kschedctl.scheduler.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
-from kschedctl.scheduler.gangs.queue_run import DecisionEffects, QueueRun
-from kschedctl.scheduler.gangs.result import PlacementResult
 from kschedctl.simulation.session import Session
 
 UPSTREAM_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)

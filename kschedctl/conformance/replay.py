@@ -5,29 +5,29 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.extender_scheduler import ExtenderScheduler
 from kschedctl.conformance.golden_format import GoldenResult, golden_result
 from kschedctl.conformance.pod_groups import UPSTREAM_OPTIONS, has_groups, replay_groups
 from kschedctl.conformance.scenario import GoldenScenario
 from kschedctl.conformance.scripted_extender import ScriptedExtender
 from kschedctl.conformance.timeline import TIMELINE_OPTIONS, replay_timeline, timeline_configuration, without_sampling
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import parse_start_time
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import (
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import parse_start_time
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import (
     apply_post_filter_changes,
     evict_and_retry,
     place_pod,
     reserve_on_unknown_node,
     update_nomination_after_failure,
 )
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.dra.cluster_devices import ClusterDevices
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 GOLDEN_OPTIONS = SchedulingOptions(tie_break=TieBreak.FIRST, score_single=True)

@@ -11,20 +11,20 @@ from typing import IO, Any, Final
 import msgspec
 from msgspec import Struct
 
-from kschedctl.autoscaling.instance_types.model import InstanceType
 from kschedctl.conformance.compare import ExpectationKey, check_shape, other_expectations
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.conformance.karpenter import KarpenterScenario, RecordedSettings
 from kschedctl.conformance.karpenter_facts import group_by_decision, stable_facts
 from kschedctl.conformance.kueue import KueueScenario
 from kschedctl.conformance.timeline import TimelineScenario, parse_timeline_scenario
+from kschedctl.control_plane.autoscaling.instance_types.model import InstanceType
+from kschedctl.control_plane.scheduler.framework.versions import Version, parse_version
 from kschedctl.errors import InputError, Place, UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.framework.versions import Version, parse_version
 from kschedctl.sources.content import Input
 from kschedctl.sources.untrusted_json import parse_json
 

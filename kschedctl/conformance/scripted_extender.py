@@ -9,11 +9,16 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, Final
 
+from kschedctl.control_plane.scheduler.extenders.transport import (
+    ExtenderCall,
+    ExtenderCallError,
+    ExtenderVerb,
+    HttpReply,
+)
+from kschedctl.control_plane.scheduler.framework.configuration import Extender
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.extenders.transport import ExtenderCall, ExtenderCallError, ExtenderVerb, HttpReply
-from kschedctl.scheduler.framework.configuration import Extender
 
 Json = Mapping[str, Any]
 

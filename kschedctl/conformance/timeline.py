@@ -9,19 +9,19 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.existing_pods import ExistingPodAdmission
 from kschedctl.conformance.golden_format import GoldenResult
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.queue.api_server import is_terminal
+from kschedctl.control_plane.scheduler.queue.event_log import RunEvent
+from kschedctl.control_plane.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from kschedctl.control_plane.scheduler.queue.timed_changes import TimedChange
+from kschedctl.control_plane.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.objects.pod import PodStatus
 from kschedctl.reports.explain.events import truncate_note
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduler.queue.api_server import is_terminal
-from kschedctl.scheduler.queue.event_log import RunEvent
-from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
-from kschedctl.scheduler.queue.timed_changes import TimedChange
-from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.session import Session
 
 TIMELINE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)

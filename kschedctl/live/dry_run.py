@@ -15,7 +15,7 @@ from urllib.parse import quote
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, artifact_reason
+from kschedctl.control_plane.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Connection
 from kschedctl.live.errors import IncompleteResponse, error_message

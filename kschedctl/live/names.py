@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Connection
 from kschedctl.live.decoders import DECODE_ERRORS, TABLE_DECODER
@@ -27,8 +29,6 @@ from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, He
 from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.sources import missing_kinds
 from kschedctl.sources.snapshot import MissingKind
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.workload import pod_template
 
 MAX_NAMESPACES = 250
 MAX_NAMES = 5_000

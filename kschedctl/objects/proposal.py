@@ -1,7 +1,7 @@
 """A proposal: advice in the form of changes, so that a simulation can test it before it is given.
 
 For example, a check finds that a DaemonSet runs on no node, and proposes the patch that adds a toleration. The check
-needs to know neither where the DaemonSet is defined nor whether its pods then fit. `kschedctl.advice` finds that out.
+needs to know neither where the DaemonSet is defined nor whether its pods then fit. `advice` finds that out.
 """
 
 from __future__ import annotations

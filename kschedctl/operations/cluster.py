@@ -19,14 +19,28 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.inferred_gates import infer_gates
-from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
-from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster, read_instance_types, read_node_groups
+from kschedctl.control_plane.admission.inferred_gates import infer_gates
+from kschedctl.control_plane.apiserver.state import AdmissionInputs, KnownCluster
+from kschedctl.control_plane.autoscaling.settings import (
+    AutoscalingSettings,
+    LoadedCluster,
+    read_instance_types,
+    read_node_groups,
+)
+from kschedctl.control_plane.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.extenders.transport import Transport
+from kschedctl.control_plane.scheduler.framework.configuration import Profile, SchedulerConfiguration
+from kschedctl.control_plane.scheduler.framework.configuration.platforms import with_platform_profiles
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import key_of, pod_template
+from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.registry import check_caveat_id, run_checks
+from kschedctl.diagnosis.findings.subjects import NO_NODES, ClusterInput, Subject
+from kschedctl.diagnosis.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.errors import InputError, KschedError, Place, UsageError, printable_path
-from kschedctl.findings.finding import Finding
-from kschedctl.findings.registry import check_caveat_id, run_checks
-from kschedctl.findings.subjects import NO_NODES, ClusterInput, Subject
-from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -37,12 +51,6 @@ from kschedctl.products.platforms import UNDETECTED
 from kschedctl.reports.model import Arguments, Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
 from kschedctl.reports.wording.follow_up import follow_up_command
-from kschedctl.scheduler.cache.mutation.mutator import PodMutator
-from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.extenders.transport import Transport
-from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
-from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
 from kschedctl.simulation.handwritten import Omissions, complete_cluster
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session, admission_inputs_for
@@ -53,18 +61,15 @@ from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
 from kschedctl.sources.provenance import ManifestDocument, SkippedObject
 from kschedctl.sources.snapshot import Header, Note
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import key_of, pod_template
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
-    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-    from kschedctl.causes.since.compare import StateComparison
-    from kschedctl.causes.since.state import RecordedState
-    from kschedctl.causes.steps.suspect import Suspect
+    from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
+    from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.diagnosis.causes.since.compare import StateComparison
+    from kschedctl.diagnosis.causes.since.state import RecordedState
+    from kschedctl.diagnosis.causes.steps.suspect import Suspect
     from kschedctl.live.connection import Connection
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
@@ -354,7 +359,7 @@ class Cluster(Struct, frozen=True, dict=True):
             InputError: That input is invalid, or has no Nodes.
             InputErrors: It has several problems.
         """
-        from kschedctl.findings.checks.earlier_state import why_not_compared
+        from kschedctl.diagnosis.findings.checks.earlier_state import why_not_compared
 
         earlier = earlier if isinstance(earlier, Cluster) else Cluster.load(str(earlier))
         if Node in earlier.absent:
@@ -366,7 +371,7 @@ class Cluster(Struct, frozen=True, dict=True):
 
     @cached_property
     def _state(self) -> RecordedState:
-        from kschedctl.causes.since import state
+        from kschedctl.diagnosis.causes.since import state
 
         name = ", ".join(self.source) or "the earlier state"
         return state.RecordedState(name, self.objects, self.headers, self.absent.union(self.unstored, self.gaps))
@@ -374,9 +379,9 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def comparison(self) -> StateComparison:
         """The differences from the `earlier` state."""
-        from kschedctl.causes.since.compare import StateComparison
-        from kschedctl.causes.since.matching import Matching
-        from kschedctl.causes.steps.near_misses import Vocabulary  # only a failure needs these
+        from kschedctl.diagnosis.causes.since.compare import StateComparison
+        from kschedctl.diagnosis.causes.since.matching import Matching
+        from kschedctl.diagnosis.causes.steps.near_misses import Vocabulary  # only a failure needs these
 
         assert self.earlier is not None
         return StateComparison(Matching(self.earlier, self._state), Vocabulary(self.session, ()).has)
@@ -451,7 +456,7 @@ class Cluster(Struct, frozen=True, dict=True):
                 hint="Omit --instance-types to use the types of its nodes, or use the original snapshot.",
             )
         if node_groups is not None:
-            from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
+            from kschedctl.control_plane.autoscaling.cluster_autoscaler.discovery import discover
 
             discover(autoscaling_settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
         return replace(self, autoscaling=autoscaling_settings)

@@ -8,10 +8,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, depends_on
-from kschedctl.apiserver.policies import documents
-from kschedctl.apiserver.policies.patches import patched_fields, with_patches
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, depends_on
+from kschedctl.control_plane.apiserver.policies import documents
+from kschedctl.control_plane.apiserver.policies.patches import patched_fields, with_patches
+from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.live.dry_run import DryRunClient, Reply
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import DryRunPod
@@ -20,8 +22,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.sources.full_objects import Key
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.workload import key_of
 
 _SENT_METADATA: Final = ("annotations", "finalizers", "labels", "name", "ownerReferences")
 _SET_ON_ADMISSION: Final = ("ephemeralContainers", "overhead", "preemptionPolicy", "priority")

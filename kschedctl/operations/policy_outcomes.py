@@ -8,21 +8,26 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from kschedctl.apiserver.control import AdmissionControl
-from kschedctl.apiserver.pod_requests import pod_request
-from kschedctl.apiserver.policies.bindings import BoundPolicy
-from kschedctl.apiserver.policies.documents import GENERATED_KEY, pod_key
-from kschedctl.apiserver.policies.evaluators import ValidatingPolicies
-from kschedctl.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests
-from kschedctl.apiserver.policies.views import RequestViews
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.apiserver.control import AdmissionControl
+from kschedctl.control_plane.apiserver.pod_requests import pod_request
+from kschedctl.control_plane.apiserver.policies.bindings import BoundPolicy
+from kschedctl.control_plane.apiserver.policies.documents import GENERATED_KEY, pod_key
+from kschedctl.control_plane.apiserver.policies.evaluators import ValidatingPolicies
+from kschedctl.control_plane.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests
+from kschedctl.control_plane.apiserver.policies.views import RequestViews
+from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, replica_count
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import GENERATION_LABEL, REVISION_LABEL, daemon_pod_spec, pin_to_node
+from kschedctl.control_plane.workloads.pod_template import pod_from_template
+from kschedctl.control_plane.workloads.workload import Expansion, key_of
 from kschedctl.errors import KschedError
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
-from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.node_edits import with_cordon
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.sources.load import LoadedObjects
@@ -30,11 +35,6 @@ from kschedctl.sources.provenance import Provenance
 from kschedctl.sources.snapshot import Snapshot
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.risks.disruption import restart_request
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.daemon_set import GENERATION_LABEL, REVISION_LABEL, daemon_pod_spec, pin_to_node
-from kschedctl.workloads.pod_template import pod_from_template
-from kschedctl.workloads.workload import Expansion, key_of
 
 
 def with_policy_outcomes(stored: Snapshot, original: Snapshot) -> Snapshot:

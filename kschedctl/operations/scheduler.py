@@ -9,23 +9,29 @@ from typing import BinaryIO, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.inferred_gates import INFERABLE_GATES
-from kschedctl.errors import ConfigurationError, UsageError
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
-from kschedctl.products.platforms import Platform
-from kschedctl.scheduler.cache.mutation.platform_admission import get_platform
-from kschedctl.scheduler.framework.configuration import (
+from kschedctl.control_plane.admission.inferred_gates import INFERABLE_GATES
+from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import get_platform
+from kschedctl.control_plane.scheduler.framework.configuration import (
     SchedulerConfiguration,
     field_path_from_error,
     load_configuration,
 )
-from kschedctl.scheduler.framework.configuration.platforms import find_platform_configuration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.framework.versions import DEFAULT, Version, feature_gates, is_version, parse_version
-from kschedctl.scheduler.plugins.out_of_tree import config_with_plugins, with_installed_plugins
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.configuration.platforms import find_platform_configuration
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.framework.versions import (
+    DEFAULT,
+    Version,
+    feature_gates,
+    is_version,
+    parse_version,
+)
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import config_with_plugins, with_installed_plugins
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.errors import ConfigurationError, UsageError
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.products.platforms import Platform
 from kschedctl.sources.document import Document, load_document
 from kschedctl.sources.load import LoadedObjects
 

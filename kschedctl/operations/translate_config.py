@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from io import BytesIO
 from typing import BinaryIO
 
+from kschedctl.control_plane.scheduler.framework.configuration import field_path_from_error, load_configuration
+from kschedctl.control_plane.scheduler.framework.configuration.legacy import Translation, policy_text, translate
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates, parse_version
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import field_path_from_error, load_configuration
-from kschedctl.scheduler.framework.configuration.legacy import Translation, policy_text, translate
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates, parse_version
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.content import STDIN
 from kschedctl.sources.document import load_document
 

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.model import (
@@ -20,7 +21,6 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.workloads import WorkloadKey
 
 
 class BlockedBy(ReportObject, frozen=True, kw_only=True):
@@ -69,7 +69,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
 
     def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
         """Return the hint of its cause, or the limits that a quota needs if they are known."""
-        from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+        from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs it
 
         if increases and self.reason.exceeds_quota:
             return quota_advice(increases, in_rollout=in_rollout)

@@ -6,8 +6,8 @@ from typing import Annotated, Final, Literal
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.scheduler.framework.rejection_cause import Cause
 
 _MAX_BRIEF_NAMES: Final = 20
 

@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.steps.suspect import REQUIRED, WITNESSES
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.steps.suspect import REQUIRED, WITNESSES
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.phrases import as_sentence

@@ -7,8 +7,8 @@ from typing import Annotated, Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.fix_keys import FixKey, fix_key
-from kschedctl.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
+from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, fix_key
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Harm, Proof, Trait, has_trait
 from kschedctl.objects.loss import ChangeLoss
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc

@@ -7,9 +7,11 @@ from typing import Annotated, Final, Literal, Self, cast
 
 from msgspec.structs import force_setattr, replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.framework.status import Code as StatusCode
+from kschedctl.diagnosis.findings.finding import ChangeableAnswer, Prominence
+from kschedctl.diagnosis.findings.registry import prominence_of
 from kschedctl.errors import Place
-from kschedctl.findings.finding import ChangeableAnswer, Prominence
-from kschedctl.findings.registry import prominence_of
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject as NamedObject
 from kschedctl.objects.report_object import ReportObject as ReportObject
@@ -17,8 +19,6 @@ from kschedctl.objects.report_object import Setting as Setting
 from kschedctl.objects.report_object import doc as doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_facts import WorkloadFacts
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.framework.status import Code as StatusCode
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.sources.completeness import PARTIAL_INPUT
 

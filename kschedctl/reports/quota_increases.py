@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Final
 
-from kschedctl.admission.quota import recorded_shortages
+from kschedctl.control_plane.admission.quota import recorded_shortages
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
@@ -47,7 +47,7 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
 
     `refusals` are the message and pod count of each workload in the namespace that lacks pods, including this one.
     """
-    from kschedctl.causes.stages.quota import for_pods  # only a failure needs it
+    from kschedctl.diagnosis.causes.stages.quota import for_pods  # only a failure needs it
 
     if (quota := _EXCEEDED_QUOTA.search(message)) is None:
         return []
@@ -73,7 +73,7 @@ def highest_increases(increases: Iterable[QuotaIncrease]) -> list[QuotaIncrease]
 
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
     """Return the next step for some limits that are too low."""
-    from kschedctl.causes.stages.quota import increase_advice  # only a failure needs it
+    from kschedctl.diagnosis.causes.stages.quota import increase_advice  # only a failure needs it
 
     steps = [
         increase_advice(f"ResourceQuota {quota}", {increase.resource: increase.needed for increase in own})

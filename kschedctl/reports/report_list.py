@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.fix_keys import distinct_fixes
+from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import SummaryField
 from kschedctl.reports.command_target import addressed, live_cluster
@@ -78,7 +78,7 @@ class ReportList:
         )
         if self._verdicts["no"] < 2:
             return replace(summary, fixes=self._own_fixes)
-        from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
+        from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
         # A fix for one item leaves the others as they are.
         own = (beside_other_failures(fix, fix.proof) for fix in self._own_fixes)

@@ -7,8 +7,14 @@ from typing import get_args
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.workloads import Workload, replica_count
+from kschedctl.control_plane.workloads.job import concurrent_pods
+from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
+from kschedctl.diagnosis.findings.finding import Finding, Prominence, Weight
 from kschedctl.errors import Place
-from kschedctl.findings.finding import Finding, Prominence, Weight
 from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.model import (
@@ -21,13 +27,7 @@ from kschedctl.reports.model import (
     WeightName,
     WorkloadSummary,
 )
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import Workload, replica_count
-from kschedctl.workloads.job import concurrent_pods
-from kschedctl.workloads.workload import key_of, user_facing_key
 
 
 def scheduler_summary(

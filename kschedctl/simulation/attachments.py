@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable
 
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.scheduler.volumes.multi_attach import AttachConflict, attach_conflicts
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.host_paths import has_only_system_paths
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.volumes.claims import claim_uses
-from kschedctl.scheduler.volumes.multi_attach import AttachConflict, attach_conflicts
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.workload import pod_template
 
 
 def waiting_for_volumes(session: Session, pods: Iterable[TrackedPod]) -> dict[TrackedPod, AttachConflict]:

@@ -8,7 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.control_plane.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.replacement_pods import template_node_name
+from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE, Lease
 from kschedctl.objects.meta import ObjectMeta
@@ -16,10 +20,6 @@ from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records, created_after
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.replacement_pods import template_node_name
-from kschedctl.workloads.workload import is_status_outdated, key_of
 
 _BUILT_IN_CONTROLLERS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES)
 _LAST_WORK: Final = 30

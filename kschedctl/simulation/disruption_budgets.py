@@ -9,6 +9,10 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.change_log import LogCursor
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.int_or_percent import scaled_value
@@ -16,13 +20,9 @@ from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, lenient_selector
-from kschedctl.scheduler.cache.change_log import LogCursor
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.operator_budgets import is_lifted, lifting_rule
 from kschedctl.simulation.store import Key, Store, pod_key
-from kschedctl.workloads import replica_count
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 SYNC_FAILED: Final = "SyncFailed"
 

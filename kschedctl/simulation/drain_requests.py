@@ -6,8 +6,10 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, quotation
@@ -15,8 +17,6 @@ from kschedctl.products.node_upgrades import drain_controller
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.node_edits import with_cordon
 from kschedctl.simulation.stages import REFUSED_REQUEST, BlockReason, Stage
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class DrainRefusal(Struct, frozen=True):

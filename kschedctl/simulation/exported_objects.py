@@ -6,6 +6,7 @@ from collections.abc import Container
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodStatus
@@ -13,7 +14,6 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.replacement import stored_spec
 from kschedctl.simulation.store import pod_key
-from kschedctl.workloads import WorkloadKey
 
 
 def as_exported(obj: TopLevel, api_state: ApiState, rolled_out: Container[WorkloadKey]) -> TopLevel:

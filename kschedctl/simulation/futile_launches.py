@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kschedctl.admission.refused_fields import containers_by_path
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_startup_taint, node_allocatable
-from kschedctl.autoscaling.daemon_overhead import overhead_text
-from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
-from kschedctl.autoscaling.results import AutoscalerName, UnusableNode
+from kschedctl.control_plane.admission.refused_fields import containers_by_path
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import is_startup_taint, node_allocatable
+from kschedctl.control_plane.autoscaling.daemon_overhead import overhead_text
+from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, UnusableNode
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.uneven_labels import selected_label_keys
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.json_patch import pointer
@@ -43,9 +46,6 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.autoscaler_events import NODE_STATE_TAINTS, NOMINATION, TRIGGERED_SCALE_UP
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.uneven_labels import selected_label_keys
 
 _AGENT_LABELS: Final = tuple(prefix for row in NODE_LABELERS for prefix in row.prefixes)
 

@@ -8,18 +8,18 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from kschedctl.objects.pod_groups import Workload
-from kschedctl.scheduler.cache.pod_group_members import GangKey, GroupMembers, workload_gang_key
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.group_summary import GroupSummary, MemberSummary
-from kschedctl.scheduler.gangs.decision import GroupOutcome
-from kschedctl.scheduler.plugins.gang_scheduling import (
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GangKey, GroupMembers, workload_gang_key
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.group_summary import GroupSummary, MemberSummary
+from kschedctl.control_plane.scheduler.gangs.decision import GroupOutcome
+from kschedctl.control_plane.scheduler.plugins.gang_scheduling import (
     PERMIT_TIMEOUT_SECONDS,
     REASON_TOO_FEW_AT_PERMIT,
     GangScheduling,
 )
+from kschedctl.objects.pod_groups import Workload
 from kschedctl.simulation.session import Session
 
 _PERMIT_TIMEOUT_MESSAGE = (

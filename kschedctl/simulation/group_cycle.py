@@ -7,20 +7,25 @@ from contextlib import contextmanager
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_group_members import (
+    GroupKey,
+    GroupMembers,
+    pod_group_key,
+    workload_gang_key,
+)
+from kschedctl.control_plane.scheduler.cache.pod_group_tree import AnyGroup, group_and_ancestors, leaf_groups
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.group_summary import GroupPlacementSummary, GroupSummary, MemberSummary
+from kschedctl.control_plane.scheduler.gangs.decision import GroupDecision, GroupOutcome, MemberDecision
+from kschedctl.control_plane.scheduler.gangs.group import QueuedGroup
+from kschedctl.control_plane.scheduler.gangs.queue_run import QueueRun
+from kschedctl.control_plane.scheduler.plugins.gang_scheduling import GangScheduling
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
-from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers, pod_group_key, workload_gang_key
-from kschedctl.scheduler.cache.pod_group_tree import AnyGroup, group_and_ancestors, leaf_groups
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.group_summary import GroupPlacementSummary, GroupSummary, MemberSummary
-from kschedctl.scheduler.gangs.decision import GroupDecision, GroupOutcome, MemberDecision
-from kschedctl.scheduler.gangs.group import QueuedGroup
-from kschedctl.scheduler.gangs.queue_run import QueueRun
-from kschedctl.scheduler.plugins.gang_scheduling import GangScheduling
 from kschedctl.simulation.gang_cycle import evaluate_gang_member, pending_gang_members
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import GROUP_GATED_MESSAGE

@@ -12,7 +12,13 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node, default_pod_spec, with_defaults
+from kschedctl.control_plane.admission.defaults import default_node, default_pod_spec, with_defaults
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.volumes.claims import is_fully_bound, requested_storage, volume_capacity
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, should_run_on
+from kschedctl.control_plane.workloads.job import concurrent_pods
+from kschedctl.control_plane.workloads.paused_deployments import is_paused
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
@@ -22,16 +28,10 @@ from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, PersistentVolumeStatus
 from kschedctl.objects.well_known import ARCH, HOSTNAME, NOT_READY_TAINT, OS, UNREACHABLE_TAINT
 from kschedctl.products.add_on_versions import ADD_ONS
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.volumes.claims import is_fully_bound, requested_storage, volume_capacity
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
-from kschedctl.workloads.job import concurrent_pods
-from kschedctl.workloads.paused_deployments import is_paused
 
 MAX_SUPPLIED_PODS: Final = 2_000
 """Every command pays for scheduling them. Beyond this, their absence is reported instead."""

@@ -8,15 +8,15 @@ from itertools import dropwhile
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from kschedctl.admission.defaults import default_node
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.volumes.claims import claim_uses
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.pod_creation import PodCreation, is_only_stored, uses_quota
 from kschedctl.simulation.session import Session
@@ -24,7 +24,7 @@ from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.queue.event_loop import SchedulerRun
+    from kschedctl.control_plane.scheduler.queue.event_loop import SchedulerRun
     from kschedctl.simulation.slack import SlackMeter
 
 _Change = tuple[TopLevel | None, TopLevel | None]

@@ -9,19 +9,19 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin, PluginContext
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.plugins.node_affinity import NodeAffinity
+from kschedctl.control_plane.scheduler.plugins.node_ports import NodePorts
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
-from kschedctl.scheduler.framework.plugin import AnyPlugin, PluginContext
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.plugins.node_affinity import NodeAffinity
-from kschedctl.scheduler.plugins.node_ports import NodePorts
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FILTERS: Final[tuple[type[AnyPlugin], ...]] = (NodeResourcesFit, NodeAffinity, NodePorts)
 """The scheduler filters that the kubelet also runs, in the kubelet's order and with default arguments."""

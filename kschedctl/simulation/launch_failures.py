@@ -8,6 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -20,8 +22,6 @@ from kschedctl.products.autoscaler_events import (
     may_concern_new_nodes,
 )
 from kschedctl.simulation.records import Record, Records, created_after
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import key_of
 
 _NOT_YET_TRIED: Final = ("", "AwaitingReconciliation")
 _POOL_BACKOFF: Final = 1_800

@@ -7,10 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads.controllers import MIRROR_ANNOTATION
 from kschedctl.objects.meta import Condition, ObjectMeta, OwnerReference
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.workloads.controllers import MIRROR_ANNOTATION
 
 _STAND_IN: Final = "kschedctl-stand-in"
 _END_OF_GRACE: Final = "2200-01-01T00:00:00Z"

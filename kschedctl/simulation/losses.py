@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod_ordinal
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.loss import ChangeLoss, LossKind
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.sources.stored_kinds import writer_release
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
-from kschedctl.workloads.workload import key_of
 
 _FIRST_RELEASE_WITH_POLICIES: Final = (0, 10, 0)
 _UNKNOWN_POLICY: Final = "this snapshot is too old to show the StatefulSet's retention policy"

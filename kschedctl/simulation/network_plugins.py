@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, should_run_on
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import NOT_READY_TAINT
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
 
 NETWORK_FAULT: Final = "NetworkPluginNotReady"
 """The kubelet's Ready condition has this in its message."""

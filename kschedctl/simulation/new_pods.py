@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.session import Session

@@ -9,12 +9,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.volumes.claims import volume_class_name
+from kschedctl.control_plane.scheduler.volumes.near_misses import is_static_volume
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiDriver, PersistentVolume, StorageClass, VolumeNodeAffinity
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.volumes.claims import volume_class_name
-from kschedctl.scheduler.volumes.near_misses import is_static_volume
 from kschedctl.simulation.store import Store
 
 _NODE_KEY: Final = re.compile(r"(^|[/._-])(host|node)[_-]?(name|id)?$", re.IGNORECASE)

@@ -8,6 +8,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.conditions import reports_problem
@@ -22,9 +25,6 @@ from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS
 from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, is_from_scheduler, quoted_record
 from kschedctl.sources.evidence import is_eviction_event
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.workload import is_status_outdated, key_of
 
 _UNTELLING_REASONS: Final = frozenset(
     {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.node import Node
@@ -9,7 +10,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS, LiftedBudget
 from kschedctl.simulation.store import Store
-from kschedctl.workloads.readiness import is_ready
 
 
 def lifting_rule(pdb: PodDisruptionBudget) -> LiftedBudget | None:

@@ -6,6 +6,9 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import TopLevel
@@ -15,9 +18,6 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
-from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.replica_sets import CHANGED_DIGEST
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 def replaced_pods(api_state: Store, workload: Workload) -> list[Pod]:

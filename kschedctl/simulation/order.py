@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, TypeVar
 
-from kschedctl.scheduler.cycle.options import TiePreference
-from kschedctl.workloads import WorkloadKey
+from kschedctl.control_plane.scheduler.cycle.options import TiePreference
+from kschedctl.control_plane.workloads import WorkloadKey
 
 _T = TypeVar("_T")
 _RANK_BYTES: Final = 7

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.framework.versions import GroupCycle
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.framework.versions import GroupCycle
 from kschedctl.simulation.session import Session
 
 GROUP_GATED_MESSAGE: Final = "another pod of its group is kept out of the queue"

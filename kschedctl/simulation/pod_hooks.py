@@ -7,11 +7,11 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.errors import EndlessError
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import BlockReason, Stage
 

@@ -13,14 +13,16 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.volumes.multi_attach import AttachConflict, ClaimUsers, are_revisions
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler, pvc_names
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready, revision_of
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.start_failures import is_attached_elsewhere, named_volume_users
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.volumes.multi_attach import AttachConflict, ClaimUsers, are_revisions
-from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler, pvc_names
 from kschedctl.simulation.records import (
     SILENT_GRACE,
     STARTING_REASONS,
@@ -33,8 +35,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.slow_starts import unstarted_wording
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.start_wording import attached_elsewhere_wording, joining_advice, unbound_claim_wording
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready, revision_of
 
 UNBOUND_CLAIM_RULE: Final = "pvc-never-bound"
 MULTI_ATTACH_RULE: Final = "multi-attach"

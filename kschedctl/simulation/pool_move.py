@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.instance_types.estimates import Estimate
+from kschedctl.control_plane.autoscaling.instance_types.estimates import Estimate
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.workloads import WorkloadKey
 
 
 class RefusedEviction(Struct, frozen=True):

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Literal
 
+from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
 from kschedctl.objects.storage import CsiDriver, PersistentVolumeClaim, StorageClass
-from kschedctl.scheduler.volumes.claims import claim_class_name
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.cache.object_store import ObjectStore
+    from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
     from kschedctl.simulation.store import Store
 
 

@@ -8,7 +8,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_storage_class
+from kschedctl.control_plane.admission.defaults import default_storage_class
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.volumes.claims import (
+    CLASS_ANNOTATION,
+    claim_class_name,
+    requested_storage,
+    volume_capacity,
+    volume_class_name,
+)
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import lenient_selector
@@ -24,16 +34,6 @@ from kschedctl.objects.storage import (
     VolumeNodeAffinity,
 )
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.volumes.claims import (
-    CLASS_ANNOTATION,
-    claim_class_name,
-    requested_storage,
-    volume_capacity,
-    volume_class_name,
-)
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.simulation.node_tied_volumes import NodeTies
 from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
 from kschedctl.simulation.store import Store

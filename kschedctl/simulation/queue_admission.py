@@ -15,14 +15,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.kueue.diagnosis import blocking_object, describe_wait, owner_key, recorded_status
-from kschedctl.kueue.job_framework import construct_workload, with_flavors
-from kschedctl.kueue.manager import QueueManager
-from kschedctl.kueue.mismatches import wait_mismatches
-from kschedctl.kueue.unmodeled import fair_sharing_evidence
-from kschedctl.kueue.waiting import Waiting
-from kschedctl.kueue.wording import recorded_wait_wording, wait_wording
-from kschedctl.kueue.workload_info import AssignedPodSet, WorkloadInfo
+from kschedctl.control_plane.kueue.diagnosis import blocking_object, describe_wait, owner_key, recorded_status
+from kschedctl.control_plane.kueue.job_framework import construct_workload, with_flavors
+from kschedctl.control_plane.kueue.manager import QueueManager
+from kschedctl.control_plane.kueue.mismatches import wait_mismatches
+from kschedctl.control_plane.kueue.unmodeled import fair_sharing_evidence
+from kschedctl.control_plane.kueue.waiting import Waiting
+from kschedctl.control_plane.kueue.wording import recorded_wait_wording, wait_wording
+from kschedctl.control_plane.kueue.workload_info import AssignedPodSet, WorkloadInfo
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.job import expand_job, idle_reason
+from kschedctl.control_plane.workloads.queued_jobs import CONFIGURATION_KINDS, QueuedJob, queued_job
+from kschedctl.control_plane.workloads.workload import setting_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace
 from kschedctl.objects.go_semantics import parse_int
@@ -54,10 +58,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy, PodOrigin
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.job import expand_job, idle_reason
-from kschedctl.workloads.queued_jobs import CONFIGURATION_KINDS, QueuedJob, queued_job
-from kschedctl.workloads.workload import setting_of
 
 _GROUP_LABEL: Final = "kschedctl.dev/group"
 RECORDED_WAIT: Final = "kueue-recorded-status"

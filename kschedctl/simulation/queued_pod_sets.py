@@ -6,7 +6,10 @@ from collections.abc import Hashable
 
 from msgspec.structs import replace
 
-from kschedctl.kueue.job_framework import job_pod_set
+from kschedctl.control_plane.kueue.job_framework import job_pod_set
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.control_plane.workloads.queued_jobs import QueuedJob, with_kueue_fields
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.objects.apps import Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_LABEL, PRIORITY_CLASS_LABEL, KueuePodSet
 from kschedctl.objects.meta import OwnerReference, TopLevel
@@ -14,9 +17,6 @@ from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.products.queue_integrations import queue_integration
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import replica_count
-from kschedctl.workloads.queued_jobs import QueuedJob, with_kueue_fields
-from kschedctl.workloads.replica_sets import is_same_template
 
 _Template = Job | ReplicaSet | StatefulSet
 

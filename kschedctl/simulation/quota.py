@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.quota import (
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.quota import (
     STORED_PODS,
     QuotaShortage,
     first_exceeded_entry,
@@ -19,19 +19,19 @@ from kschedctl.admission.quota import (
     missing_required_resources,
     total_usage,
 )
-from kschedctl.admission.refused_fields import quota_settings
+from kschedctl.control_plane.admission.refused_fields import quota_settings
+from kschedctl.control_plane.scheduler.cache.object_admission import NewObjectAdmitter
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.scheduler.cache.object_admission import NewObjectAdmitter
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.workloads import WorkloadKey
 
 _MAX_SHORT_GRACE_SECONDS: Final = 60
 _Usage = dict[str, Quantity]

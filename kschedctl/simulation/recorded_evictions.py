@@ -11,7 +11,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -19,7 +20,6 @@ from kschedctl.products.evictors import EVICTORS, SCHEDULER, Evictor, evictor_of
 from kschedctl.simulation.recorded_preemptions import RecordedPreemptions
 from kschedctl.simulation.records import MAX_AGE, Records
 from kschedctl.sources.evidence import bounded
-from kschedctl.workloads import WorkloadKey
 
 _NODE_IN_MESSAGE: Final = re.compile(r"(?<= on node )\S+$|(?<= from )\S+(?= node )")
 

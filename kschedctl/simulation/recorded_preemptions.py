@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Final
 
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.objects.events import PREEMPTED, CoreEvent
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.records import Records, loaded_records
-from kschedctl.workloads import WorkloadKey, workload_key
 
 MAX_USER_PRIORITY: Final = 1_000_000_000
 """Only the built-in classes for system components are higher."""

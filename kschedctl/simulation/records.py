@@ -13,8 +13,14 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.quota import recorded_shortages
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.admission.quota import recorded_shortages
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count
+from kschedctl.control_plane.workloads.readiness import Revision, is_ready, revision_of
+from kschedctl.control_plane.workloads.replica_sets import replica_set_error
+from kschedctl.control_plane.workloads.stateful_set import replicas_among
+from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.events import CHANGING_OWNERSHIP, PULLING, CoreEvent, is_vague
@@ -25,18 +31,12 @@ from kschedctl.objects.pod import ContainerStatus, Pod
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
 from kschedctl.simulation.ended_events import has_ended, is_image_failure
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.input_time import InputTime, input_time
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.snapshot import Header
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count
-from kschedctl.workloads.readiness import Revision, is_ready, revision_of
-from kschedctl.workloads.replica_sets import replica_set_error
-from kschedctl.workloads.stateful_set import replicas_among
-from kschedctl.workloads.workload import is_status_outdated, key_of
 
 MAX_AGE: Final = 3_600
 """The default lifetime of an Event in seconds. A failure that persists is recorded again sooner."""

@@ -12,6 +12,9 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.grouping import group_pairs
@@ -27,9 +30,6 @@ from kschedctl.simulation.launch_failures import launch_warnings
 from kschedctl.simulation.object_records import is_eviction, object_records, telling_records
 from kschedctl.simulation.recorded_preemptions import RecordedPreemptions
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.workload import key_of
 
 _WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 _GENERATED_ID: Final = re.compile(r"[0-9a-f][0-9a-f-]{15,}")

@@ -7,17 +7,17 @@ from itertools import accumulate
 from math import inf
 from typing import NamedTuple
 
+from kschedctl.control_plane.scheduler.queue.api_server import DEFAULT_GRACE_SECONDS
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count
+from kschedctl.control_plane.workloads.deployment import is_rolling_update, resolve_fenceposts
+from kschedctl.control_plane.workloads.revisions import superseding_deployment
+from kschedctl.control_plane.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.scheduler.queue.api_server import DEFAULT_GRACE_SECONDS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy
-from kschedctl.workloads import WorkloadKey, replica_count
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
-from kschedctl.workloads.revisions import superseding_deployment
-from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 
 
 class RemovalTime(NamedTuple):

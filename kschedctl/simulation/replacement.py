@@ -9,7 +9,32 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import (
+    GENERATION_ANNOTATION,
+    GENERATION_LABEL,
+    daemon_pod_spec,
+    expand_daemon_set,
+    pin_to_node,
+    pinned_node,
+    should_run_on,
+)
+from kschedctl.control_plane.workloads.pod_template import pod_from_template
+from kschedctl.control_plane.workloads.replacement_pods import (
+    is_replaced_after_termination,
+    is_surplus_replica,
+    template_node_name,
+)
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL, is_same_template
+from kschedctl.control_plane.workloads.stateful_set import (
+    REVISION_LABEL,
+    desired_ordinals,
+    expand_stateful_set,
+    pod_ordinal,
+)
+from kschedctl.control_plane.workloads.stateful_set_update import update_partition
+from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import ObjectMeta
@@ -20,22 +45,6 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.pod_controllers import is_node_agent
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, TrackedPod
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.daemon_set import (
-    GENERATION_ANNOTATION,
-    GENERATION_LABEL,
-    daemon_pod_spec,
-    expand_daemon_set,
-    pin_to_node,
-    pinned_node,
-    should_run_on,
-)
-from kschedctl.workloads.pod_template import pod_from_template
-from kschedctl.workloads.replacement_pods import is_replaced_after_termination, is_surplus_replica, template_node_name
-from kschedctl.workloads.replica_sets import HASH_LABEL, is_same_template
-from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.stateful_set_update import update_partition
-from kschedctl.workloads.workload import uses_on_delete_strategy
 
 _RUNNING = PodStatus(phase="Running")
 _EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | DaemonSet | ReplicaSet | ReplicationController]]] = (

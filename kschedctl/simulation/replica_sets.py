@@ -5,6 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import islice
 
+from kschedctl.control_plane.workloads import Workload, generated_names, replica_count
+from kschedctl.control_plane.workloads.deletion_order import replica_deletion_order
+from kschedctl.control_plane.workloads.deployment import ReplicaSetSize, is_rolling_update, is_scaling_event, scale
+from kschedctl.control_plane.workloads.limits import split_pod_count
+from kschedctl.control_plane.workloads.replacement_pods import template_node_name
+from kschedctl.control_plane.workloads.replica_sets import expand_replicas, is_same_template
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod, PodTemplateSpec
@@ -12,12 +18,6 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads import Workload, generated_names, replica_count
-from kschedctl.workloads.deletion_order import replica_deletion_order
-from kschedctl.workloads.deployment import ReplicaSetSize, is_rolling_update, is_scaling_event, scale
-from kschedctl.workloads.limits import split_pod_count
-from kschedctl.workloads.replacement_pods import template_node_name
-from kschedctl.workloads.replica_sets import expand_replicas, is_same_template
 
 _SIMULATED = "9999"
 """Sorts after every creation timestamp."""

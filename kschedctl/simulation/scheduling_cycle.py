@@ -6,19 +6,19 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import (
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import (
     apply_post_filter_changes,
     decision_after_rejection,
     evict_and_retry,
     place_pod,
 )
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.post_filter import RUN_POST_FILTER, SKIP_POST_FILTER
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.preemption.result import Candidate
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.post_filter import RUN_POST_FILTER, SKIP_POST_FILTER
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.preemption.result import Candidate
 
 
 class CycleResult(Struct, frozen=True):

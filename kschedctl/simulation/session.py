@@ -10,16 +10,31 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.control import AdmissionControl
-from kschedctl.apiserver.pod_requests import PodAdmission
-from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
-from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.context import AdmissionContext
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.feature_gates import AdmissionGates, GroupGates
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.control import AdmissionControl
+from kschedctl.control_plane.apiserver.pod_requests import PodAdmission
+from kschedctl.control_plane.apiserver.state import AdmissionInputs, KnownCluster
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings, LoadedCluster
+from kschedctl.control_plane.scheduler.cache.build import build_cluster
+from kschedctl.control_plane.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cache.pod_classes import PodClasses
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.extenders.transport import Transport
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.framework.versions import FeatureGates
+from kschedctl.control_plane.scheduler.framework.versions.supported import is_newer_than_supported
+from kschedctl.control_plane.workloads.readiness import Revision, unready_pods_by_revision
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.karpenter import NodePool
@@ -29,23 +44,8 @@ from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.usage import NO_SAMPLES, UsageSamples
 from kschedctl.objects.well_known import REGION, ZONE
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.scheduler.cache.build import build_cluster
-from kschedctl.scheduler.cache.mutation.mutator import PodMutator
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cache.pod_classes import PodClasses
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.extenders.transport import Transport
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduler.framework.versions import FeatureGates
-from kschedctl.scheduler.framework.versions.supported import is_newer_than_supported
 from kschedctl.simulation.kubelet import Kubelet
 from kschedctl.simulation.quota import QuotaLedger
-from kschedctl.workloads.readiness import Revision, unready_pods_by_revision
 
 _COPIED_LABELS: Final = (REGION, ZONE)
 """Node labels that the API server copies to a pod when it is bound."""
@@ -358,7 +358,7 @@ class Session:
 
 def _release_claims_on_removal(cluster: ClusterState) -> None:
     """Release ResourceClaims whenever a pod is removed. The device code is imported only if claims exist."""
-    from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
+    from kschedctl.control_plane.scheduler.dra.cluster_devices import ClusterDevices
 
     ClusterDevices.for_cluster(cluster)
 
@@ -391,7 +391,7 @@ def _new_scheduler(
     """Create the scheduler, with plugin timing if the options request it."""
     if options is None or options.timings is None:
         return Scheduler(configuration, options, transport)
-    from kschedctl.scheduler.cycle.timed_scheduler import TimedScheduler
+    from kschedctl.control_plane.scheduler.cycle.timed_scheduler import TimedScheduler
 
     return TimedScheduler(configuration, options, transport, options.timings)
 

@@ -7,13 +7,13 @@ from typing import Final
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.daemon_set import matches_node
 
 _SAMPLED_NODES: Final = 24
 """A sample of the feasible nodes gives a lower bound, at a cost that does not grow with the cluster."""

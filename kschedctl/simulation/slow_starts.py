@@ -9,6 +9,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.control_plane.workloads.readiness import is_ready, revision_of, unready_since
+from kschedctl.control_plane.workloads.stateful_set import creates_in_order
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
@@ -17,10 +21,6 @@ from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.simulation.records import SLOW_GRACE, Record, Records, pvc_names
 from kschedctl.simulation.start_wording import start_wording
 from kschedctl.simulation.young_symptoms import young_symptom
-from kschedctl.workloads import replica_count
-from kschedctl.workloads.readiness import is_ready, revision_of, unready_since
-from kschedctl.workloads.stateful_set import creates_in_order
-from kschedctl.workloads.workload import key_of
 
 _BEFORE_CONTAINERS: Final = ("ContainerCreating", "Pending")
 

@@ -8,12 +8,12 @@ from typing import ClassVar, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.quota import QuotaShortage
-from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
+from kschedctl.control_plane.admission.quota import QuotaShortage
+from kschedctl.control_plane.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.wording import Wording
-from kschedctl.workloads import WorkloadKey
 
 REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
 """The next step if the request has no object that the user could change."""
@@ -160,7 +160,7 @@ def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
 
 
 def _refusal_wording(error: RuleViolation, rejection: AdmissionRejection) -> Wording:
-    from kschedctl.admission.refusal_wording import refusal_wording  # only a refusal needs it
+    from kschedctl.control_plane.admission.refusal_wording import refusal_wording  # only a refusal needs it
 
     kind, namespace, name = error.culprit or ("", "", "")
     if error.rule == "service-account-missing":

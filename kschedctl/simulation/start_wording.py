@@ -10,7 +10,7 @@ from kschedctl.objects.wording import Wording, describe_command, quotation
 from kschedctl.products.start_failures import start_failure_of
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.volumes.multi_attach import AttachConflict
+    from kschedctl.control_plane.scheduler.volumes.multi_attach import AttachConflict
     from kschedctl.simulation.records import Record
 
 _NO_IMAGE: Final = ("the kubelet cannot pull {image}", "Check the image name, registry access and imagePullSecrets")

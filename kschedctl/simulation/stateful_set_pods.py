@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container
 
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
+from kschedctl.control_plane.workloads.stateful_set_sync import Replica, Sync, SyncRules, update_stateful_set
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -11,9 +14,6 @@ from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, TERMINATION_GRACE,
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
-from kschedctl.workloads.stateful_set_sync import Replica, Sync, SyncRules, update_stateful_set
 
 
 class StatefulSetPods:

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.timing import QUICK_SECONDS, Holder, Lack, Timing
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads import WorkloadKey
 
 _EXIT_SHARES: Final = (0, 0.25, 1, 1)
 """The parts of its grace period that a slow pod may take in an order that mixes exits."""

@@ -10,6 +10,16 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 
+from kschedctl.control_plane.scheduler.cache.change_log import ChangeLog, LogCursor
+from kschedctl.control_plane.scheduler.cache.undo_journal import Journal
+from kschedctl.control_plane.workloads import (
+    WORKLOAD_TYPES,
+    Ownership,
+    PodsByWorkload,
+    Workload,
+    WorkloadKey,
+    workload_key,
+)
 from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import object_key
@@ -17,9 +27,6 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import TERMINAL_PHASES, Pod
 from kschedctl.objects.selectors import Selector
-from kschedctl.scheduler.cache.change_log import ChangeLog, LogCursor
-from kschedctl.scheduler.cache.undo_journal import Journal
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, PodsByWorkload, Workload, WorkloadKey, workload_key
 
 T = TypeVar("T", bound=TopLevel)
 Key: TypeAlias = tuple[str, str]

@@ -8,9 +8,9 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Key
-from kschedctl.workloads import WorkloadKey
 
 QUICK_SECONDS: Final = 60
 """A pod with more grace than this is slow."""

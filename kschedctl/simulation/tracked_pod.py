@@ -9,20 +9,20 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.rejection import RuleViolation
-from kschedctl.autoscaling.results import NoScaleUpReason
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.autoscaling.results import NoScaleUpReason
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.control_plane.scheduler.plugins.reason_causes import reason_cause
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, mismatch_settings, missing_object
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
-from kschedctl.workloads import WorkloadKey
 
 _MISSING_CLAIM: Final = re.compile(r'could not find ResourceClaim "([^"]+)"')
 

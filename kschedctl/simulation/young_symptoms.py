@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from kschedctl.control_plane.workloads.controllers import is_recreated
+from kschedctl.control_plane.workloads.readiness import is_ready, unready_since
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import duration_phrase
@@ -16,8 +18,6 @@ from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.products.start_failures import is_throttled_pull
 from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records
-from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.readiness import is_ready, unready_since
 
 
 class YoungSymptom(NamedTuple):

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
 from kschedctl.objects.karpenter import NodeClaim
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.well_known import ZONE

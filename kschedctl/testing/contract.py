@@ -7,18 +7,18 @@ from typing import Any, Final
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.control_plane.scheduler.framework.node_plugin import NodePlugin
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin, Plugin
+from kschedctl.control_plane.scheduler.framework.plugin_spec import Reads
+from kschedctl.control_plane.scheduler.framework.runtime import PreFilterPhase
+from kschedctl.control_plane.scheduler.framework.scoring import MAX_NODE_SCORE
+from kschedctl.control_plane.scheduler.framework.status import Status
 from kschedctl.errors import PluginError
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
-from kschedctl.scheduler.framework.node_plugin import NodePlugin
-from kschedctl.scheduler.framework.plugin import AnyPlugin, Plugin
-from kschedctl.scheduler.framework.plugin_spec import Reads
-from kschedctl.scheduler.framework.runtime import PreFilterPhase
-from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
-from kschedctl.scheduler.framework.status import Status
 from kschedctl.simulation.session import Session
 from kschedctl.testing.sample_cluster import CANDIDATES, SAMPLE, Data, add_pending_pod, session_with_plugins
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from kschedctl.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
 from kschedctl.testing.sample_cluster import Data, add_pending_pod, session_with_plugins
 
 

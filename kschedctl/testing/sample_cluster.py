@@ -7,18 +7,18 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, Version, feature_gates, get_version
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import config_with_plugins
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.framework.versions import DEFAULT, Version, feature_gates, get_version
-from kschedctl.scheduler.plugins.out_of_tree import config_with_plugins
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 Data = dict[str, Any]

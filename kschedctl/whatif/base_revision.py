@@ -9,6 +9,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.replica_sets import is_same_template, with_changed_template
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
@@ -20,10 +24,6 @@ from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.replica_sets import is_same_template, with_changed_template
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 def pruned_objects(base: ManifestSet, release: ManifestSet) -> tuple[TopLevel, ...]:

@@ -12,8 +12,17 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.autoscaling.results import NoScaleUpCode
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.autoscaling.results import NoScaleUpCode
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.volumes.claims import volume_capacity, volume_class_name
+from kschedctl.control_plane.scheduler.volumes.near_misses import is_static_volume, unfit_fields
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
+from kschedctl.control_plane.workloads.controllers import is_recreated
+from kschedctl.control_plane.workloads.daemon_set import matches_node
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals
+from kschedctl.control_plane.workloads.uneven_labels import required_labels, selected_label_keys, uneven_labels
+from kschedctl.control_plane.workloads.workload import WorkloadKey, workload_key
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -22,18 +31,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NodeTerm, Requirement, lenient_node_terms, required_node_affinity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.volumes.claims import volume_capacity, volume_class_name
-from kschedctl.scheduler.volumes.near_misses import is_static_volume, unfit_fields
-from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.own_nodes import node_demands, volume_affinities
-from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.daemon_set import matches_node
-from kschedctl.workloads.stateful_set import desired_ordinals
-from kschedctl.workloads.uneven_labels import required_labels, selected_label_keys, uneven_labels
-from kschedctl.workloads.workload import WorkloadKey, workload_key
 
 if TYPE_CHECKING:
     from kschedctl.simulation.api_state import ApiState

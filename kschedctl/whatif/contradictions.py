@@ -15,8 +15,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
+from kschedctl.control_plane.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.control_plane.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.workloads import Workload, WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.workload import key_of, pod_template
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
@@ -26,10 +33,6 @@ from kschedctl.objects.pod import CRASH_REASONS, Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.volumes.claims import claim_class_name
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.control_plane import is_untried, scheduler_stall
 from kschedctl.simulation.launch_failures import group_failure, node_pool_failures
 from kschedctl.simulation.provisioner_refusals import refused_claim_field, simulated_volume_name
@@ -47,9 +50,6 @@ from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 from kschedctl.whatif.shortfalls import highest_owners, missing_count, model_refusal
-from kschedctl.workloads import Workload, WorkloadKey
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.workload import key_of, pod_template
 
 Scope = WorkloadKey
 """An object, or the pseudo-kind `Image`, `Pool`, `Binding` or `Webhook`. A class with a namespace covers only that."""

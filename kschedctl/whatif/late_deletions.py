@@ -10,18 +10,18 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.options import TiePreference
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.options import TiePreference
 from kschedctl.simulation.order import LateDeletion
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.daemon_set import matches_node
 
 
 def late_deletions(result: SimulationResult) -> tuple[LateDeletion, ...]:

@@ -6,19 +6,19 @@ from collections.abc import Container, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.merge.stored_object import needs_recreating, with_live_state
+from kschedctl.control_plane.workloads.release import is_hook
+from kschedctl.control_plane.workloads.replica_sets import template_changed
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.errors import Place
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.merge.stored_object import needs_recreating, with_live_state
-from kschedctl.workloads.release import is_hook
-from kschedctl.workloads.replica_sets import template_changed
-from kschedctl.workloads.same_settings import has_same_settings
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 def deployed_keys(release: ManifestSet, cluster: Store) -> set[WorkloadKey]:

@@ -12,6 +12,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 from msgspec import Struct, to_builtins
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.merge.stored_object import applied_namespace
+from kschedctl.control_plane.workloads.release import is_hook
+from kschedctl.control_plane.workloads.replica_sets import template_changed
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
+from kschedctl.control_plane.workloads.workload import pod_template, with_template
 from kschedctl.objects.apps import CronJob, Deployment, Job, StatefulSet
 from kschedctl.objects.core import Namespace, PriorityClass, RuntimeClass, Service
 from kschedctl.objects.kinds import object_key
@@ -23,13 +30,6 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, S
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, normalized
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.merge.stored_object import applied_namespace
-from kschedctl.workloads.release import is_hook
-from kschedctl.workloads.replica_sets import template_changed
-from kschedctl.workloads.same_settings import has_same_settings
-from kschedctl.workloads.workload import pod_template, with_template
 
 T = TypeVar("T")
 

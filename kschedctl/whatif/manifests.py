@@ -9,6 +9,10 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.generate_name import with_generated_names
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.release import is_test_hook
 from kschedctl.errors import InputError
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.meta import TopLevel
@@ -20,10 +24,6 @@ from kschedctl.sources.embedded_template import TEMPLATE_FROM, embedded_template
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.namespacing import namespace_conflicts, with_default_namespace
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey, workload_key
-from kschedctl.workloads.generate_name import with_generated_names
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.release import is_test_hook
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates

@@ -6,6 +6,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, expand, replica_count, workload_key
+from kschedctl.control_plane.workloads.job import concurrent_pods
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.stateful_set import replicas_among
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -15,10 +19,6 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count, workload_key
-from kschedctl.workloads.job import concurrent_pods
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import replicas_among
 
 
 class Shortfall(Struct, frozen=True):

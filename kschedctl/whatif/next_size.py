@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping
 from typing import NamedTuple
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import Deletion, FreedBy, PodOrigin
-from kschedctl.workloads import WorkloadKey
 
 
 class Growth(NamedTuple):

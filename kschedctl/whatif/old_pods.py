@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
@@ -14,8 +16,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def pods_deleted_by_rollout(

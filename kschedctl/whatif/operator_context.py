@@ -10,6 +10,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet, record_of
+from kschedctl.control_plane.workloads.running_resources import RunningResources
+from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, pod_template
 from kschedctl.errors import InputError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kueue import QUEUE_LABEL
@@ -28,10 +32,6 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError
 from kschedctl.sources.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.apply import edited_templates
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet, record_of
-from kschedctl.workloads.running_resources import RunningResources
-from kschedctl.workloads.workload import WORKLOAD_TYPES, pod_template
 
 _BUNDLE_MARKS: Final[tuple[str, ...]] = (BUNDLE_DEPTH, BUNDLE_OPTIONS)
 _SPEC_DIGEST: Final = "kschedctl.dev/spec-digest"

@@ -9,14 +9,14 @@ from pathlib import PurePosixPath
 
 from msgspec.structs import replace
 
-from kschedctl.admission.validation.field import Field
+from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, KUSTOMIZATION, Option
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import user_facing_key
 
 
 class _Bundles:

@@ -12,12 +12,12 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.errors import EndlessError, UsageError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.parallel.forks import forked_map
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.order import EventOrder, LateDeletion
 from kschedctl.simulation.session import Session

@@ -18,7 +18,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import pinned_node
+from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup, controller_template_spec
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod, PodSpec
@@ -35,11 +40,6 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, is_control_plane, is_status_taint, is_system_taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH, OS
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.replacement_pods import ObjectLookup, controller_template_spec
 
 SELECTING_CAUSES: Final = (CauseCode.VOLUME_TOPOLOGY, CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 """The rejections by which a pod or its volume asks for certain nodes. The hardest to change is first."""

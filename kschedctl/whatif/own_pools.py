@@ -11,8 +11,9 @@ from typing import Any, Final
 
 from msgspec import UNSET, Struct, to_builtins
 
-from kschedctl.autoscaling.karpenter.requirements import value_set
-from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason
+from kschedctl.control_plane.autoscaling.karpenter.requirements import value_set
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason
+from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup
 from kschedctl.objects.karpenter import NodeClaimRequirement, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.mismatch import (
@@ -31,7 +32,6 @@ from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import Requirement
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.whatif.own_nodes import NodeDemands
-from kschedctl.workloads.replacement_pods import ObjectLookup
 
 _TEMPLATE: Final = ("spec", "template", "spec")
 

@@ -7,14 +7,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.meta import TopLevel
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 MAX_SHORT_SECONDS: Final = 600
 

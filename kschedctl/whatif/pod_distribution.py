@@ -15,15 +15,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.constraints import PodAffinityTerm, TopologySpreadConstraint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import is_system_node, own_nodes
-from kschedctl.workloads import WorkloadKey
 
 _DEFAULT_MAX_SKEW: Final = {HOSTNAME: 3, ZONE: 5}
 """The soft constraints that kube-scheduler gives a pod without any."""

@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.replica_nodes import ReplicaNodes, is_replica, one_per_controller
-from kschedctl.workloads import WorkloadKey
 
 
 class _Footprint(Struct, frozen=True):

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.own_nodes import node_demands
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class ReplicaNodes:

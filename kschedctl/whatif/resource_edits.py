@@ -8,14 +8,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST
 from kschedctl.objects.kinds import may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.podless_kinds import creates_no_pods
 from kschedctl.sources.untyped_data import value_at
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.replica_sets import CHANGED_DIGEST
 
 _SETTING: Final = re.compile(
     r"/(conf|config|configuration|image|command|tls|listeners|logging|description|schedule|host|script/source)/"

@@ -10,13 +10,15 @@ from itertools import filterfalse
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.control_plane.scheduler.plugins.spread_counts import HardConstraintCounts
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.scheduler.plugins.spread_counts import HardConstraintCounts
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -31,8 +33,6 @@ from kschedctl.whatif.pod_distribution import (
     uneven_distribution,
 )
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _PLUGIN = PodTopologySpread.spec.name
 

@@ -11,13 +11,13 @@ from typing import TypeAlias
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.arrays import Mask
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, Cause
+from kschedctl.control_plane.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.scheduler.cache.arrays import Mask
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, Cause
-from kschedctl.scheduler.plugins.reason_causes import reason_cause
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from shlex import join
 from typing import Final
 
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording, describe_command, quotation
@@ -13,7 +14,6 @@ from kschedctl.simulation.recorded_evictions import PastEviction
 from kschedctl.simulation.records import Record, Records
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.down_nodes import ready_quotation, shared_outage
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 _JOB_FAILURES: Final = {
     "BackoffLimitExceeded": "it reached its backoffLimit",

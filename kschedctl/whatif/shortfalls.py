@@ -11,10 +11,24 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.refusal_wording import refusal_wording
-from kschedctl.admission.refused_fields import recorded_settings
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.request import AdmissionRequest, Refused
+from kschedctl.control_plane.admission.refusal_wording import refusal_wording
+from kschedctl.control_plane.admission.refused_fields import recorded_settings
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, Refused
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, expand
+from kschedctl.control_plane.workloads.daemon_set import pinned_node
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import expand_replicas
+from kschedctl.control_plane.workloads.revisions import outdated_pods
+from kschedctl.control_plane.workloads.stateful_set import (
+    creates_in_order,
+    desired_ordinals,
+    expand_stateful_set,
+    is_ended_but_not_removed,
+    pod_ordinal,
+    replicas_among,
+)
+from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of, pod_template
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
@@ -47,20 +61,6 @@ from kschedctl.whatif.shortfall_wording import (
     unready_wording,
 )
 from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
-from kschedctl.workloads import Workload, WorkloadKey, expand
-from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import expand_replicas
-from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import (
-    creates_in_order,
-    desired_ordinals,
-    expand_stateful_set,
-    is_ended_but_not_removed,
-    pod_ordinal,
-    replicas_among,
-)
-from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
@@ -388,7 +388,7 @@ def _exceeded_deadline(records: Records, deployment: Deployment) -> Shortfall | 
 
 def _with_injector(shortfall: Shortfall, session: Session, controller: Workload) -> Shortfall:
     """Say who injects a container that a refusal names and the template lacks."""
-    from kschedctl.scheduler.cache.mutation.injected_containers import likely_injectors
+    from kschedctl.control_plane.scheduler.cache.mutation.injected_containers import likely_injectors
 
     template = pod_template(controller)
     text = shortfall.reason.text

@@ -10,15 +10,20 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.revisions import superseding_deployment
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
@@ -47,14 +52,9 @@ from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.cuts import has_roomy_pools
 from kschedctl.whatif.next_size import replace_growing_pods
 from kschedctl.whatif.passing_work import end_passing_work
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.revisions import superseding_deployment
-from kschedctl.workloads.same_settings import has_same_settings
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 if TYPE_CHECKING:
-    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 
 _POLICY_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _ADMISSION_KINDS: Final = ("ResourceQuota", "LimitRange", "Namespace", "PriorityClass", "RuntimeClass", *_POLICY_KINDS)

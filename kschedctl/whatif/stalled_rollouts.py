@@ -8,8 +8,9 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replicas import is_in_rollout, resume_controller
@@ -17,7 +18,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.whatif.unstarted_pods import unsimulated_refusals
-from kschedctl.workloads import WorkloadKey, workload_key
 
 
 @dataclass(frozen=True)

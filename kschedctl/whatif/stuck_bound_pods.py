@@ -4,6 +4,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.daemon_set_update import update_limits
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.revisions import outdated_pods, superseding_deployment
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod_ordinal
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import as_sentence, plural
@@ -27,13 +34,6 @@ from kschedctl.whatif.shortfall_wording import (
     terminating_wording,
 )
 from kschedctl.whatif.stuck_revisions import stuck_revision
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.daemon_set_update import update_limits
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.revisions import outdated_pods, superseding_deployment
-from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
-from kschedctl.workloads.workload import key_of
 
 
 def named_pod_shortfall(records: Records, session: Session, pod: Pod) -> Shortfall | None:

@@ -7,6 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import stateful_set_update
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, pod_ordinal
+from kschedctl.control_plane.workloads.workload import is_status_outdated, key_of, uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
@@ -17,10 +21,6 @@ from kschedctl.objects.wording import Wording
 from kschedctl.simulation.records import SILENT_GRACE, Record, Records, created_after
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.start_wording import start_wording
-from kschedctl.workloads import stateful_set_update
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import REVISION_LABEL, pod_ordinal
-from kschedctl.workloads.workload import is_status_outdated, key_of, uses_on_delete_strategy
 
 OLD_REVISION: Final = "OldRevision"
 """The rule of such a reason. A pending pod's cause has the same code."""

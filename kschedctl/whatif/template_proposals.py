@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.json_patch import Operation, add_op, pointer, remove_op
 from kschedctl.objects.node import Node, Taint
@@ -13,8 +15,6 @@ from kschedctl.objects.proposal import Proposal, ProposedPatch
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, TRANSIENT_TAINTS, UNREACHABLE_TAINT
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.pod_template import template_path
 
 _BUILT_IN_KINDS: Final = frozenset({"Pod", *(kind.__name__ for kind in WORKLOAD_TYPES)})
 

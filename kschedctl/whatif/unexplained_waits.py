@@ -9,7 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.admission.object_quota import REVISION_COUNT, recorded_room
+from kschedctl.control_plane.admission.object_quota import REVISION_COUNT, recorded_room
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import duration_phrase
@@ -23,11 +28,6 @@ from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall, missing_count
 from kschedctl.whatif.shortfalls import highest_owners, root_key
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import is_same_template
-from kschedctl.workloads.workload import key_of
 
 _RollingWorkload = Deployment | StatefulSet | DaemonSet
 _MIN_REPEATS: Final = 3

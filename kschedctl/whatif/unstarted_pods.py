@@ -10,6 +10,12 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
+from kschedctl.control_plane.workloads.revisions import outdated_pods, superseding_deployment
+from kschedctl.control_plane.workloads.stateful_set import is_ended_but_not_removed
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -21,12 +27,6 @@ from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.missing_pods import Shortfall
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import is_same_template
-from kschedctl.workloads.revisions import outdated_pods, superseding_deployment
-from kschedctl.workloads.stateful_set import is_ended_but_not_removed
-from kschedctl.workloads.workload import key_of
 
 
 def unstarted_in_question(result: SimulationResult) -> list[Shortfall]:

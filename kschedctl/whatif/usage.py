@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import Workload, WorkloadKey
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 from kschedctl.objects.pod_requests import to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.usage import PodUsage
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import Workload, WorkloadKey
-from kschedctl.workloads.workload import pod_template
 
 WHOLE_POD = ""
 """Stands for `spec.resources` among the names of containers."""

@@ -7,10 +7,14 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from kschedctl.control_plane.scheduler.framework.configuration import (
+    Profile,
+    SchedulerConfiguration,
+    effective_configuration,
+)
+from kschedctl.control_plane.scheduler.framework.configuration.legacy import Translation
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.safe_text import escape_workflow_commands, safe_json, safe_text
-from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration, effective_configuration
-from kschedctl.scheduler.framework.configuration.legacy import Translation
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.yaml_text import yaml_text
 

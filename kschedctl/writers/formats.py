@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 if TYPE_CHECKING:
-    from kschedctl.scheduler.framework.registry import Registry
+    from kschedctl.control_plane.scheduler.framework.registry import Registry
 
 
 class Format(StrEnum):

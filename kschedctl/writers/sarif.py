@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import Any, Final
 from urllib.parse import quote
 
-from kschedctl.findings.registry import all_checks
+from kschedctl.diagnosis.findings.registry import all_checks
 from kschedctl.reports.gate.model import Gate, GateFinding, ScenarioResult
 from kschedctl.reports.layout.document import CAVEAT_LABEL
 from kschedctl.reports.model import SourcePlace

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
 
 _PLUGIN_METRIC: Final = "scheduler_plugin_execution_duration_seconds"
 _EXTENSION_POINT_METRIC: Final = "scheduler_framework_extension_point_duration_seconds"

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR, golden_files
-from kschedctl.scheduler.framework.versions import SUPPORTED
+from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
 from tools.recorder import RecorderError
 from tools.recorder.__main__ import main
 from tools.recorder.build import module_file

@@ -5,12 +5,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.admission.validation.document import name_document
-from kschedctl.admission.validation.metadata import validate_object_name
-from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.validation.document import name_document
+from kschedctl.control_plane.admission.validation.metadata import validate_object_name
+from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.admission import container, existing, limit_range, pod, priority_class
 from tests.support.builders import admission_context

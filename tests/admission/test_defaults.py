@@ -3,7 +3,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from kschedctl.admission.defaults import default_namespace, default_node, default_pod_spec
+from kschedctl.control_plane.admission.defaults import default_namespace, default_node, default_pod_spec
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node

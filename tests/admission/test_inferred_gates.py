@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.inferred_gates import infer_gates
+from kschedctl.control_plane.admission.inferred_gates import infer_gates
 from tests.support.builders import made, pod
 
 GROUP = {

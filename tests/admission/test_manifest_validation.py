@@ -3,8 +3,8 @@
 import pytest
 from kubernetes.client import models
 
-from kschedctl.admission.pod_security_standards import security_violations
-from kschedctl.admission.validation.value_types import validate_value_types
+from kschedctl.control_plane.admission.pod_security_standards import security_violations
+from kschedctl.control_plane.admission.validation.value_types import validate_value_types
 from tests.support import server_cases as r
 
 SAMPLES = {"str": "1", "int": 1, "bool": True, "object": 1, "datetime": "2026-01-01T00:00:00Z"}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain_pod
 from kschedctl.operations.scheduler import scheduler_of

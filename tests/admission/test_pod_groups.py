@@ -5,11 +5,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from kschedctl.admission.feature_gates import GroupGates
-from kschedctl.admission.pod_groups import new_group_problems
+from kschedctl.control_plane.admission.feature_gates import GroupGates
+from kschedctl.control_plane.admission.pod_groups import new_group_problems
+from kschedctl.control_plane.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
-from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from tests.support.admission import LABEL_SYNTAX, SUBDOMAIN_SYNTAX
 from tests.support.builders import admission_context, admission_gates
 

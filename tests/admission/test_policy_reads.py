@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.policy_reads import reads_of
+from kschedctl.control_plane.admission.policy_reads import reads_of
 from kschedctl.objects.admission_policies import PolicySpec
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.admission.quota import (
+from kschedctl.control_plane.admission.quota import (
     first_exceeded_entry,
     matches_scopes,
     missing_required_resources,

@@ -7,9 +7,9 @@ import msgspec
 import msgspec.inspect as types
 import pytest
 
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.builders import admission_context
 

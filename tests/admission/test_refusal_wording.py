@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.refusal_wording import refusal_wording
+from kschedctl.control_plane.admission.refusal_wording import refusal_wording
 
 _FACTS_BY_MESSAGE = {
     "maximum cpu usage per Container is 500m, but limit is 2": ["cpu limit of 2", "at most 500m"],

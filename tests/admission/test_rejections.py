@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.pod_security_standards import security_violations
+from kschedctl.control_plane.admission.pod_security_standards import security_violations
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import server_cases as r

@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.admission.context import AdmissionContext
+from kschedctl.control_plane.admission.context import AdmissionContext
 from kschedctl.objects.core import RuntimeClass
 from tests.support.admission import admitted, existing, pod, rejection_errors, runtime_class
 from tests.support.builders import admission_context

@@ -5,11 +5,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.feature_gates import AdmissionGates
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.feature_gates import AdmissionGates
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.admission import (
     CONTAINER,

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from kschedctl.admission.validation.workloads import workload_problems
+from kschedctl.control_plane.admission.validation.workloads import workload_problems
 from kschedctl.objects.kinds import KINDS
 
 TYPES = {kind.kind: kind.type for kind in KINDS}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.refusal_wording import refusal_wording
+from kschedctl.control_plane.admission.refusal_wording import refusal_wording
 from tests.support import recorded_states as s
 from tests.support.cli import ask, ask_json
 

@@ -2,17 +2,17 @@
 
 import pytest
 
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.verifier import FixVerifier
-from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.steps.candidate_fix import CandidateFix
-from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.patch_target import PatchTarget
+from kschedctl.diagnosis.advice.verifier import FixVerifier
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
+from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
+from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support.applied_fixes import fix_commands
 from tests.support.builders import made, node, pod, session, taint
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.advice.template_patches import translate_patches
+from kschedctl.diagnosis.advice.template_patches import translate_patches
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.unmet_demands import unmet_demands
 from tests.support import agent_clusters as a

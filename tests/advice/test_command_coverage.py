@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, Trait, has_trait
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_COMMAND = {

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.advice.kubectl import for_all_nodes
+from kschedctl.diagnosis.advice.kubectl import for_all_nodes
 from tests.support import cli
 from tests.support import kueue as k
 from tests.support import manifests as m

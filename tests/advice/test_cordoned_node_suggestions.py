@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.advice.trials import Trials
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.advice.trials import Trials
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from tests.support import manifests as m
 from tests.support.builders import node, pod
 from tests.support.cases import Case

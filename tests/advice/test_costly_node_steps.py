@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.advice.sources import new_node_steps
+from kschedctl.diagnosis.advice.sources import new_node_steps
 from kschedctl.whatif.node_planning import cheapest_mix
 from tests.support import manifests as m
 from tests.support.cases import Case

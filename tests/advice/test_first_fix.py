@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
-from kschedctl.admission.pod_security_standards import security_violations
-from kschedctl.causes.lost_groups import lasting_node_types
-from kschedctl.causes.refusals import with_recorded_rule
+from kschedctl.control_plane.admission.pod_security_standards import security_violations
+from kschedctl.diagnosis.causes.lost_groups import lasting_node_types
+from kschedctl.diagnosis.causes.refusals import with_recorded_rule
 from kschedctl.objects.node import Node
 from kschedctl.simulation.stages import BlockReason, Stage
 from tests.support import manifests as m

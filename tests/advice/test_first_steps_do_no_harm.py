@@ -3,16 +3,16 @@
 import msgspec
 import pytest
 
-from kschedctl.advice.change_commands import commands_of_step
-from kschedctl.advice.definitions import Definitions
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.change_commands import commands_of_step
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.fixes import FixReport, RemedyChange
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from tests.gallery import causes
 from tests.gallery.clusters import A1, B1, ask

@@ -4,16 +4,16 @@ from typing import NamedTuple
 
 import pytest
 
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
-from kschedctl.causes.steps.fix_keys import distinct_fixes, fix_key, with_advice_fixes
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes, fix_key, with_advice_fixes
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes
 from kschedctl.whatif.changes.changes import Cordon
-from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.input_files import write_list

@@ -5,8 +5,8 @@ from copy import deepcopy
 import pytest
 from msgspec import convert
 
-from kschedctl.causes.comparisons.running_pods import _earlier_topology
-from kschedctl.causes.comparisons.volumes import compare_allowed_topologies
+from kschedctl.diagnosis.causes.comparisons.running_pods import _earlier_topology
+from kschedctl.diagnosis.causes.comparisons.volumes import compare_allowed_topologies
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import StorageClass
 from tests.support import karpenter as k

@@ -9,17 +9,17 @@ from importlib.resources import files
 import msgspec
 import pytest
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.conformance.replay import RECORDED_AT
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support.applied_fixes import fix_works, suggest_fixes, typed

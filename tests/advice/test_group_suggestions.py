@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.advice.group_candidates import group_suggestions
-from kschedctl.advice.search_limits import FULL_LIMITS
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.framework.versions.v1_35 import VERSION as V1_35
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.diagnosis.advice.group_candidates import group_suggestions
+from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from tests.support.applied_fixes import failing_group_fixes
 from tests.support.builders import made, node, pod, session
 from tests.support.call_limit import max_calls

@@ -5,16 +5,16 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.losses import losses_of
-from kschedctl.advice.sources import table
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.losses import losses_of
+from kschedctl.diagnosis.advice.sources import table
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, EvictPod, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, annotated, job, parsed, patched, web

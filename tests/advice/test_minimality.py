@@ -8,22 +8,22 @@ from itertools import combinations
 import msgspec
 import pytest
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice import pod_trial
-from kschedctl.advice.search import ranking
-from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.advice.verifier import FixVerifier
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
-from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.edits import ObjectPatch, PodEviction, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.diagnosis.advice import pod_trial
+from kschedctl.diagnosis.advice.search import ranking
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.advice.verifier import FixVerifier
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps, pod_patches
+from kschedctl.diagnosis.causes.steps.costs import COSTS, fix_cost
+from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodEviction, PodPatch, Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support.applied_fixes import suggest_fixes
 from tests.support.builders import Data, made, node, pod, session

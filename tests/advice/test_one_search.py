@@ -3,18 +3,18 @@
 import pytest
 
 from kschedctl import Cordon
-from kschedctl.advice.fix import Fix, FixReach
-from kschedctl.advice.question import STILL_FAILS
-from kschedctl.advice.search import loop
-from kschedctl.advice.search.proof import Judge
-from kschedctl.advice.search.ranking import ranked
-from kschedctl.advice.search_limits import DEFAULT_LIMITS
-from kschedctl.advice.sources import table
-from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.steps.candidate_fix import CandidateFix
-from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.advice.fix import Fix, FixReach
+from kschedctl.diagnosis.advice.question import STILL_FAILS
+from kschedctl.diagnosis.advice.search import loop
+from kschedctl.diagnosis.advice.search.proof import Judge
+from kschedctl.diagnosis.advice.search.ranking import ranked
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.diagnosis.advice.sources import table
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
+from kschedctl.diagnosis.causes.steps.candidate_fix import CandidateFix
+from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from tests.gallery import causes
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -6,11 +6,11 @@ from copy import deepcopy
 
 import pytest
 
-from kschedctl.advice.patch_composition import compose_patches
-from kschedctl.causes.steps.candidate import CandidateStep
-from kschedctl.causes.steps.costs import COSTS, cheapest_first, fix_cost
-from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.advice.patch_composition import compose_patches
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep
+from kschedctl.diagnosis.causes.steps.costs import COSTS, cheapest_first, fix_cost
+from kschedctl.diagnosis.causes.steps.edits import ObjectPatch, PodPatch, Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
 
 _NODE = Reference("Node", "", "n1")

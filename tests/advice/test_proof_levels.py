@@ -9,9 +9,9 @@ from typing import get_args
 import msgspec
 import pytest
 
-from kschedctl.advice.fix import Fix, FixReach, Proof
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.advice.fix import Fix, FixReach, Proof
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.reports.diagnostic.next_step import proof_label
 from kschedctl.reports.fixes import FixReport
 from tests.support import cli
@@ -75,7 +75,7 @@ def test_fix_of_gate_passes_only_if_no_order_breaks_another_expectation(cpu, pro
 
 def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
     # Equivalent replicas rarely race each other, so the test supplies the failed order.
-    monkeypatch.setattr("kschedctl.advice.trials.Trials.other_orders", lambda _, parts, steps: list(parts))
+    monkeypatch.setattr("kschedctl.diagnosis.advice.trials.Trials.other_orders", lambda _, parts, steps: list(parts))
     report = Case("explain", [CORDONED], [web()]).run().report
     assert {fix["proof"] for fix in report["fixes"]} == {"some-orders"}
 
@@ -137,7 +137,7 @@ def test_only_advice_sets_a_proof():
     setters = {
         path.name
         for path, text in texts.items()
-        if not path.is_relative_to(root / "kschedctl/advice") and ("Fix" in text or "proof" in text)
+        if not path.is_relative_to(root / "kschedctl/diagnosis/advice") and ("Fix" in text or "proof" in text)
         for node in ast.walk(ast.parse(text))
         if (isinstance(node, ast.Name) and node.id == "FixReach")
         or (

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Bearing, Fix, FixReach
-from kschedctl.advice.search.ranking import ranked
-from kschedctl.advice.search_limits import DEFAULT_LIMITS
-from kschedctl.causes.steps.candidate_fix import placed_on
-from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.kinds import FixKind, Harm
-from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.causes.steps.suspect import SuspectField
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.fix import Bearing, Fix, FixReach
+from kschedctl.diagnosis.advice.search.ranking import ranked
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.diagnosis.causes.steps.candidate_fix import placed_on
+from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, Harm
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.causes.steps.suspect import SuspectField
 from kschedctl.objects.loss import ChangeLoss, LossKind
-from kschedctl.workloads import WorkloadKey
 
 OUTAGE = frozenset({ChangeLoss(LossKind.OUTAGE, "shop/web")})
 EVIDENCE = (SuspectField(WorkloadKey("Deployment", "shop", "web"), "/spec/template/spec/nodeSelector/pool"),)

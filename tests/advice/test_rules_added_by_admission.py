@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support import manifests as m
 from tests.support.applied_fixes import suggest_fixes

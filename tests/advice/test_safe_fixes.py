@@ -7,8 +7,8 @@ import shlex
 import pytest
 
 from kschedctl import Cluster, explain
-from kschedctl.advice import kubectl
-from kschedctl.causes.steps.edits import Reference
+from kschedctl.diagnosis.advice import kubectl
+from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.objects.similar_names import closest_name
 from tests.support import cli
 from tests.support import manifests as m

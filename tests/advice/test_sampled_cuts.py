@@ -2,10 +2,10 @@
 
 import pytest
 
-from kschedctl.advice.sampled_cuts import cuts_between
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.sampled_cuts import cuts_between
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.charts.smaller_release import smaller_releases
-from kschedctl.workloads import WorkloadKey
 from tests.support import cli
 from tests.support import usage as u
 from tests.support.cases import parsed

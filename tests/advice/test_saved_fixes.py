@@ -9,9 +9,9 @@ import yaml
 
 import kschedctl
 from commands import main
-from kschedctl.advice.sources import table
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.advice.sources import table
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.errors import SuggestionWarning
 from tests.accuracy.consistency import saved_fixes
 from tests.support import cli
@@ -138,7 +138,9 @@ def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
         def progress(self, what, done, total):
             events.append(what)
 
-    monkeypatch.setattr("kschedctl.advice.pod_trial.PodTrial.passing", lambda *_, **__: events.append("search") or [])
+    monkeypatch.setattr(
+        "kschedctl.diagnosis.advice.pod_trial.PodTrial.passing", lambda *_, **__: events.append("search") or []
+    )
     question = kschedctl.SimulationQuestion(manifests=["r.json"])
     kschedctl.simulate(kschedctl.Cluster.load("c.json"), question, observer=Recorder())
     assert events[events.index("search") - 1].startswith("The answer is no")

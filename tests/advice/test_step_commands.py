@@ -2,18 +2,18 @@
 
 import pytest
 
-from kschedctl.advice.change_commands import commands_of_change
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.kubectl import for_all_nodes, recreate
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.volumes.static_binding import retain_command
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.change_commands import commands_of_change
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.kubectl import for_all_nodes, recreate
+from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.diagnosis.causes.volumes.static_binding import retain_command
 from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete, LabelNodes
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import karpenter
 from tests.support import manifests as m
 from tests.support.cases import Case, annotated, parsed, web

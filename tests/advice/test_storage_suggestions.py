@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.search_limits import FULL_LIMITS
-from kschedctl.causes.steps.edits import Reference
+from kschedctl.diagnosis.advice.patch_target import PatchTarget
+from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
+from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support.applied_fixes import fix_commands, fix_works, suggest_fixes
 from tests.support.builders import ZONE, made, node, pod, session

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from kschedctl.causes.suspects.differences import undone_differences
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.diagnosis.causes.suspects.differences import undone_differences
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import cron_job

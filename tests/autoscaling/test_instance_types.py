@@ -6,13 +6,18 @@ import pickle
 import msgspec
 import pytest
 
-from kschedctl.autoscaling.instance_types.aws import AwsNodeClass
-from kschedctl.autoscaling.instance_types.aws_labels import PREFIX, labels_from_name
-from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
-from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import CAPACITY_TYPE, INSTANCE_TYPE, InstanceType, Offering
-from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
+from kschedctl.control_plane.autoscaling.instance_types.aws import AwsNodeClass
+from kschedctl.control_plane.autoscaling.instance_types.aws_labels import PREFIX, labels_from_name
+from kschedctl.control_plane.autoscaling.instance_types.from_nodes import instance_types_from_nodes
+from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.autoscaling.instance_types.model import (
+    CAPACITY_TYPE,
+    INSTANCE_TYPE,
+    InstanceType,
+    Offering,
+)
+from kschedctl.control_plane.autoscaling.instance_types.new_node import build_csi_node, build_node
 from kschedctl.errors import KschedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.autoscaling.cluster_autoscaler.gke_pools import groups_of_gke_pool
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.gke_pools import groups_of_gke_pool
 from tests.support import cli
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m

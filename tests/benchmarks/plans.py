@@ -15,11 +15,11 @@ from typing import Any
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.sources.load import load
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix

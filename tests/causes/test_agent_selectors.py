@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.causes.agents.faults import daemon_set_fault
+from kschedctl.diagnosis.causes.agents.faults import daemon_set_fault
 from tests.support import manifests as m
 from tests.support.builders import made, node, session
 

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.causes.suspects.bisection import smallest_set
-from kschedctl.causes.suspects.differences import in_one_patch
+from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
+from kschedctl.diagnosis.causes.suspects.differences import in_one_patch
 from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, replace_op
 
 

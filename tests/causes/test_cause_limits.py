@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.causes.pods.other_pods import TooFewDomains
+from kschedctl.diagnosis.causes.pods.other_pods import TooFewDomains
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, job, patched
@@ -64,7 +64,7 @@ def detected(monkeypatch):
         causes.append(TooFewDomains(**fields))
         return causes[-1]
 
-    monkeypatch.setattr("kschedctl.causes.pods.other_pods.TooFewDomains", record)
+    monkeypatch.setattr("kschedctl.diagnosis.causes.pods.other_pods.TooFewDomains", record)
     return causes
 
 

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from kschedctl.admission.refusal_wording import refusal_wording
-from kschedctl.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
-from kschedctl.causes.steps.suspect import field_label
+from kschedctl.control_plane.admission.refusal_wording import refusal_wording
+from kschedctl.control_plane.admission.rejection import AdmissionRejection, FieldProblem, LimitBreach
+from kschedctl.diagnosis.causes.steps.suspect import field_label
 from tests.support import cli, kueue
 from tests.support import cluster_autoscaler as ca
 from tests.support import manifests as m

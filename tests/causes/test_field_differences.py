@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.causes.suspects.field_differences import field_differences
+from kschedctl.diagnosis.causes.suspects.field_differences import field_differences
 
 
 @pytest.mark.parametrize("field", ["nodeSelector", "labels", "matchLabels"])

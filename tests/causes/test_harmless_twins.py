@@ -8,8 +8,8 @@ import json
 
 import pytest
 
-from kschedctl.causes.diagnosis import registry
-from kschedctl.causes.headline import HEADLINE_CODES, cause_from_offers
+from kschedctl.diagnosis.causes.diagnosis import registry
+from kschedctl.diagnosis.causes.headline import HEADLINE_CODES, cause_from_offers
 from tests.gallery import causes as g
 from tests.gallery.clusters import A1, B1, ask, autoscaled
 from tests.support import agent_clusters as a

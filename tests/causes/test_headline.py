@@ -4,9 +4,9 @@ from itertools import permutations
 
 import pytest
 
-from kschedctl.causes.base import BlockCause, Remark
-from kschedctl.causes.headline import cause_from_offers, choose_headline
-from kschedctl.causes.pods.preemptors import Preempted, PreemptorsInTheWay
+from kschedctl.diagnosis.causes.base import BlockCause, Remark
+from kschedctl.diagnosis.causes.headline import cause_from_offers, choose_headline
+from kschedctl.diagnosis.causes.pods.preemptors import Preempted, PreemptorsInTheWay
 
 SYMPTOM = BlockCause(code="Symptom")
 FAULT = BlockCause(code="Fault", names_fault=True)

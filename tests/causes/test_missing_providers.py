@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import missing_providers as p

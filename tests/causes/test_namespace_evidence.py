@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.causes.recorded.rejection import recorded_rejection
+from kschedctl.diagnosis.causes.recorded.rejection import recorded_rejection
 from kschedctl.simulation.records import Records
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, PoolLimit
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, PoolLimit
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.own_nodes import marks_foreign_node, node_demands, own_nodes
 from kschedctl.whatif.own_pools import own_pools

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.admission.refused_fields import field_tokens
+from kschedctl.control_plane.admission.refused_fields import field_tokens
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s

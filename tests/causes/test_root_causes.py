@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kschedctl.causes.filter_wording import WORDING
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.diagnosis.causes.filter_wording import WORDING
 from tests.support import manifests as m
 from tests.support.causes import DATA, GPU, NO_REQUESTS, bound_claim, gpu_spec, owned, result, run
 from tests.support.screen_laws import assert_fits

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.causes.diagnosis import registry
+from kschedctl.diagnosis.causes.diagnosis import registry
 from tests.gallery import causes as gallery
 from tests.gallery.terminal import COLUMNS, screen_of
 from tests.support import manifests as m

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kschedctl.admission.rejection import RuleViolation
-from kschedctl.apiserver.plugin import AdmissionPlugin
-from kschedctl.apiserver.plugins import registry
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.apiserver.plugin import AdmissionPlugin
+from kschedctl.control_plane.apiserver.plugins import registry
 from tests.support.blocked_questions import QUESTIONS, ask_about_web, named_settings
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")

@@ -2,11 +2,11 @@
 
 import pytest
 
-from kschedctl.causes.naming import NamedNodes
-from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.symptoms.symptom import filter_rejection
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.diagnosis.causes.naming import NamedNodes
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
+from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.objects.phrases import as_clause
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import patched

@@ -6,10 +6,10 @@ import pytest
 
 from kschedctl.cel import library as cel_library
 from kschedctl.cel.budget import COST_LIMIT_EXCEEDED, MAX_LIST_ITERATIONS, CostBudget, may_grow_beyond_memory
+from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors
+from kschedctl.control_plane.scheduler.dra.cel_problem import CelProblem
+from kschedctl.control_plane.scheduler.dra.devices import DeviceSelectorInput
 from kschedctl.errors import UnsupportedError
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_problem import CelProblem
-from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 from tests.support.call_limit import max_calls
 
 GPU = DeviceSelectorInput("gpu.example.com", {}, {}, allow_multiple_allocations=False)

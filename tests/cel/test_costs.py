@@ -4,9 +4,9 @@ import pytest
 
 from kschedctl.cel.budget import COST_LIMIT, COST_LIMIT_EXCEEDED
 from kschedctl.cel.costs import call_cost
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_problem import CelProblem
-from kschedctl.scheduler.dra.devices import DeviceSelectorInput
+from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors
+from kschedctl.control_plane.scheduler.dra.cel_problem import CelProblem
+from kschedctl.control_plane.scheduler.dra.devices import DeviceSelectorInput
 
 GPU = DeviceSelectorInput("gpu.example.com", {}, {}, allow_multiple_allocations=False)
 QUANTITY = {0: "1"}

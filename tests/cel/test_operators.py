@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kschedctl.cel.operators import with_checked_operators
+from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors
+from kschedctl.control_plane.scheduler.dra.cel_problem import CelProblem
+from kschedctl.control_plane.scheduler.dra.devices import DeviceSelectorInput
 from kschedctl.objects.dra import DeviceAttribute
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_problem import CelProblem
-from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 
 DOMAIN = 'device.attributes["drv"]'
 DEVICE = DeviceSelectorInput(

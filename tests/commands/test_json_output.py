@@ -114,7 +114,9 @@ def test_report_for_invalid_config_matches_schema(run):
 
 def test_config_view_output_matches_scheduler_config_schema(run):
     shown = json.loads(run("config", "view", "-o", "json").out)
-    jsonschema.validate(shown, schema("kschedctl.scheduler.framework", "scheduler-configuration.schema.json"))
+    jsonschema.validate(
+        shown, schema("kschedctl.control_plane.scheduler.framework", "scheduler-configuration.schema.json")
+    )
 
 
 def test_snapshot_rbac_prints_a_cluster_role(run):

@@ -10,7 +10,7 @@ import pytest
 
 from commands.program import COMMAND_SUMMARIES, program_name
 from kschedctl import __version__
-from kschedctl.findings.registry import SIMULATION_TOPICS
+from kschedctl.diagnosis.findings.registry import SIMULATION_TOPICS
 
 ROOT = Path(__file__).parents[2]
 
@@ -98,15 +98,15 @@ def test_help_imports_nothing_heavy(module):
         "jsonschema",
         "hashlib",
         "numpy.ma",
-        "kschedctl.scheduler.dra.cel",
-        "kschedctl.scheduler.gangs.queue_run",
-        "kschedctl.scheduler.preemption.select_victims",
+        "kschedctl.control_plane.scheduler.dra.cel",
+        "kschedctl.control_plane.scheduler.gangs.queue_run",
+        "kschedctl.control_plane.scheduler.preemption.select_victims",
         "kschedctl.operations.simulate.api",
         "kschedctl.reports.explain.charts",
         "kschedctl.reports.simulate.model",
-        "kschedctl.scheduler.queue.event_loop",
-        "kschedctl.scheduler.cycle.evaluation_cache",
-        "kschedctl.scheduler.queue.api_server",
+        "kschedctl.control_plane.scheduler.queue.event_loop",
+        "kschedctl.control_plane.scheduler.cycle.evaluation_cache",
+        "kschedctl.control_plane.scheduler.queue.api_server",
         "kschedctl.simulation.simulator",
         "kschedctl.simulation.nodes",
         "kschedctl.simulation.disruption_budgets",
@@ -148,4 +148,4 @@ def test_explain_imports_little_of_the_packages_for_other_commands(package, allo
 
 def test_explain_imports_no_checks_of_simulations():
     modules = modules_imported_by("explain", "fixtures/quickstart/pod.yaml", "-c", "fixtures/quickstart/cluster.yaml")
-    assert not modules & {f"kschedctl.findings.checks.{topic}" for topic in SIMULATION_TOPICS}
+    assert not modules & {f"kschedctl.diagnosis.findings.checks.{topic}" for topic in SIMULATION_TOPICS}

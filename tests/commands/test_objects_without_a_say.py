@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.workloads import expand
-from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.control_plane.workloads import expand
+from kschedctl.control_plane.workloads.revisions import outdated_pods
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.autoscaled_nodes import karpenter

@@ -9,8 +9,8 @@ import networkx as nx
 import pytest
 import yaml
 
+from kschedctl.control_plane.scheduler.dra import search
 from kschedctl.operations.preempt.api import evaluate_preemption
-from kschedctl.scheduler.dra import search
 from tests.support.builders import node, pod
 from tests.support.input_files import write_yaml
 

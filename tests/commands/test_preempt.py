@@ -248,9 +248,9 @@ class TestGraph:
 
 def test_python_api_result_equals_json_output(run):
     from kschedctl import summarize
+    from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.preempt.api import preempt
-    from kschedctl.scheduler.cycle.options import SchedulingOptions
 
     folder = f"fixtures/{CASES['cascade']}"
     cluster = Cluster.load(f"{folder}/cluster.yaml", options=SchedulingOptions())

@@ -4,13 +4,13 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 FILES = golden_files([])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.apiserver.server_side_apply import LIST_KEYS
+from kschedctl.control_plane.apiserver.server_side_apply import LIST_KEYS
 from tests.e2e.generated_releases import generate
 from tests.support import manifests as m
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.advice.kubectl import patch_file
+from kschedctl.diagnosis.advice.kubectl import patch_file
 from tests.e2e.cluster import Pods
 from tests.support import cli, karpenter
 from tests.support import manifests as m

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.cel import policy_scope
+from kschedctl.control_plane.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.operations.shared.inputs import manifests
 from tests.support import manifests as m
 from tests.support.cli import exit_code

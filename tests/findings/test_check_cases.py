@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.findings.finding import Weight
-from kschedctl.findings.registry import all_checks
-from kschedctl.findings.wording import MAX_CLAUSE
+from kschedctl.diagnosis.findings.finding import Weight
+from kschedctl.diagnosis.findings.registry import all_checks
+from kschedctl.diagnosis.findings.wording import MAX_CLAUSE
 from tests.support.check_cases import CASES
 from tests.support.check_cases.common import BLOCKER, NOTHING
 

@@ -5,8 +5,8 @@ import re
 from importlib import import_module
 from pathlib import Path
 
-from kschedctl.findings.finding import Weight
-from kschedctl.findings.registry import all_checks
+from kschedctl.diagnosis.findings.finding import Weight
+from kschedctl.diagnosis.findings.registry import all_checks
 
 ROOT = Path(__file__).parents[2]
 SOURCES = [path for package in ("kschedctl", "commands") for path in (ROOT / package).rglob("*.py")]

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from kschedctl.findings.kind_roles import Activity, roles_of
+from kschedctl.diagnosis.findings.kind_roles import Activity, roles_of
 from kschedctl.sources import missing_kinds
 from tests.support import cli
 from tests.support import manifests as m

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.findings.checks.kinds import NOT_JUDGED
+from kschedctl.diagnosis.findings.checks.kinds import NOT_JUDGED
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.phrases import lower_first
 from tests.support import cli

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from kschedctl.findings.version_differences import differences_in_manifest, differences_in_pod
+from kschedctl.diagnosis.findings.version_differences import differences_in_manifest, differences_in_pod
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.products.older_kubernetes import COMPARED_VERSIONS, VERSION_DIFFERENCES
 from tests.support import cli

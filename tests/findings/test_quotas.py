@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.findings.checks.quotas import exceeded_quotas
+from kschedctl.diagnosis.findings.checks.quotas import exceeded_quotas
 from tests.support.builders import decide, node, pod, session
 
 

@@ -8,7 +8,7 @@ from tests.support import manifests as m
 
 @pytest.mark.parametrize(("fallback", "verdict"), [(6, "yes"), (7, "unknown"), (2_000_000_000, "unknown")])
 def test_fallback_is_tried_in_full(in_tmp_path, monkeypatch, fallback, verdict):
-    monkeypatch.setattr("kschedctl.findings.checks.replicas._MAX_TRIAL_PODS", 1)
+    monkeypatch.setattr("kschedctl.diagnosis.findings.checks.replicas._MAX_TRIAL_PODS", 1)
     spec = {
         "scaleTargetRef": {"name": "web"},
         "minReplicaCount": 1,

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from kschedctl.findings import registry
-from kschedctl.findings.finding import Weight
-from kschedctl.findings.subjects import CreatedPods
+from kschedctl.diagnosis.findings import registry
+from kschedctl.diagnosis.findings.finding import Weight
+from kschedctl.diagnosis.findings.subjects import CreatedPods
 from kschedctl.simulation.stages import Stage
 from tests.support import manifests as m
 

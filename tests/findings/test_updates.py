@@ -4,8 +4,8 @@ from copy import deepcopy
 
 import pytest
 
+from kschedctl.control_plane.kueue.quota_tree import build_queues
 from kschedctl.errors import UnsupportedError
-from kschedctl.kueue.quota_tree import build_queues
 from kschedctl.objects.kueue import Cohort, CohortSpec
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.products.add_on_versions import KUEUE

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-import kschedctl.causes
-from kschedctl.causes.base import BlockCause
-from kschedctl.findings.finding import Weight
-from kschedctl.findings.registry import all_checks
+import kschedctl.diagnosis.causes
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.diagnosis.causes.base import BlockCause
+from kschedctl.diagnosis.findings.finding import Weight
+from kschedctl.diagnosis.findings.registry import all_checks
 from kschedctl.reports.cause import build
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
 from tests.gallery import causes
 from tests.gallery.cases import CASES
@@ -87,7 +87,7 @@ def subclass_names(base):
 
 
 def test_every_cause_blocker_and_doubt_has_a_case():
-    for module in pkgutil.walk_packages(kschedctl.causes.__path__, "kschedctl.causes."):
+    for module in pkgutil.walk_packages(kschedctl.diagnosis.causes.__path__, "kschedctl.diagnosis.causes."):
         importlib.import_module(module.name)
     checks = [check.id for check in all_checks().values() if check.weight is not Weight.NOTE]
     required = {*subclass_names(BlockCause), *CauseCode, *BlockCode, *checks} - ABSTRACT_CAUSES - UNREPORTED_CODES

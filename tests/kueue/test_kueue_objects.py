@@ -74,7 +74,7 @@ import sys, kschedctl
 cluster = kschedctl.Cluster.load("fixtures/explain-nowhere/cluster.yaml")
 kschedctl.explain(cluster, "fixtures/explain-nowhere/pod.yaml")
 kschedctl.simulate(cluster, kschedctl.SimulationQuestion(manifests=["fixtures/explain-nowhere/pod.yaml"]))
-sys.exit(any(name.startswith("kschedctl.kueue") for name in sys.modules))
+sys.exit(any(name.startswith("kschedctl.control_plane.kueue") for name in sys.modules))
 """
     done = subprocess.run([sys.executable, "-c", script], cwd=BUNDLED_KUEUE_CASES.parents[2], check=False)
     assert done.returncode == 0

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kschedctl import Cluster
-from kschedctl.causes.base import key_of_named
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.objects.report_object import NamedObject
 from tests.laws.problems import Problem
 from tests.laws.screens import Screen, show

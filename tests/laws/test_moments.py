@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from kschedctl import Cluster
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.stateful_set import REVISION_LABEL, expand_stateful_set
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.exported_objects import as_exported
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set
 from tests.laws.questions import ask
 from tests.support import manifests as m
 from tests.support import moving_clusters as moving

@@ -11,7 +11,7 @@ import urllib3
 
 import kschedctl
 from kschedctl import Cluster, SimulationQuestion, explain
-from kschedctl.admission.dry_run import ObjectName, artifact_reason
+from kschedctl.control_plane.admission.dry_run import ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live import Connection
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied

@@ -2,10 +2,10 @@
 
 PACKAGES = (
     "commands",
-    "kschedctl/advice",
-    "kschedctl/autoscaling",
-    "kschedctl/causes",
-    "kschedctl/findings",
+    "kschedctl/diagnosis/advice",
+    "kschedctl/control_plane/autoscaling",
+    "kschedctl/diagnosis/causes",
+    "kschedctl/diagnosis/findings",
     "kschedctl/operations",
     "kschedctl/simulation",
     "kschedctl/whatif",

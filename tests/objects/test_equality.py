@@ -5,8 +5,8 @@ from copy import copy
 import pytest
 
 from kschedctl.cel import semver
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.framework.versions import DEFAULT
 
 
 @pytest.mark.parametrize("value", [parse_quantity("0"), semver.parse("1.2.3"), DEFAULT], ids=str)

@@ -14,6 +14,7 @@ from kschedctl import (
     pods_in,
     simulate,
 )
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.errors import ConfigurationError, InputError, UsageError
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import ObjectMeta
@@ -22,7 +23,6 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain, explain_existing, explain_pending, explain_pod
 from kschedctl.operations.preempt.api import preempt_pending
 from kschedctl.operations.scheduler import scheduler_of
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.whatif.changes.changes import Cordon
 from tests.support.builders import node, pod
 from tests.support.fixture_files import TEST_DATA

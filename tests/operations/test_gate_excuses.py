@@ -2,11 +2,11 @@
 
 import pytest
 
-from kschedctl.findings import registry
-from kschedctl.findings.finding import Excuse, Weight
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings import registry
+from kschedctl.diagnosis.findings.finding import Excuse, Weight
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support.pull_requests import CONFIG_MAP, NODES, STUCK, SYSTEM, app, resource
 

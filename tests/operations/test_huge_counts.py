@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.workloads import limits
+from kschedctl.control_plane.workloads import limits
 from tests.support.builders import node, pod
 from tests.support.call_limit import max_calls
 

@@ -3,7 +3,7 @@
 import pytest
 
 import kschedctl
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.modes import EffectsModel, FailMode
 from kschedctl.whatif.risks.effects import RiskEffect
 from tests.support import manifests as m

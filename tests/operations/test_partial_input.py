@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.causes.recorded.reason_kinds import REASON_KINDS
-from kschedctl.causes.recorded.rejection import recorded_rejection
+from kschedctl.diagnosis.causes.recorded.reason_kinds import REASON_KINDS
+from kschedctl.diagnosis.causes.recorded.rejection import recorded_rejection
 from kschedctl.simulation.records import Records
 from tests.support import cli
 from tests.support import manifests as m

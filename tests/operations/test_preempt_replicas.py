@@ -115,7 +115,7 @@ def test_victim_of_a_later_replica_is_checked_and_followed():
 
 @pytest.mark.parametrize("command", ["preempt", "explain"])
 def test_limit_on_generated_pods_gives_no_plain_pass(command, monkeypatch):
-    monkeypatch.setattr("kschedctl.workloads.limits.MAX_GENERATED_PODS", 2)
+    monkeypatch.setattr("kschedctl.control_plane.workloads.limits.MAX_GENERATED_PODS", 2)
 
     assert cli.ask_json(command, CLUSTER, [kiosk(5)]).report["verdict"] == "unknown"
 

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from kschedctl.advice import pod_trial
-from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.search.proof import limited_by
-from kschedctl.advice.trials import trial_options
+from kschedctl.diagnosis.advice import pod_trial
+from kschedctl.diagnosis.advice.fix_admission import FixAdmission
+from kschedctl.diagnosis.advice.search.proof import limited_by
+from kschedctl.diagnosis.advice.trials import trial_options
 from kschedctl.errors import SuggestionWarning
 from kschedctl.reports.suggest.build import fix_report
 from tests.gallery import causes

@@ -8,9 +8,9 @@ import sys
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.parallel import forks
 from kschedctl.parallel.forks import forked_map, usable_cpus
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.orders import compare_orders
 from tests.support.running_workloads import random_question
 

@@ -7,6 +7,7 @@ import msgspec
 import pytest
 
 from commands import main
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.reports.compare.charts import build_charts as compare_figures
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.drain.charts import build_charts as drain_figures
@@ -21,7 +22,6 @@ from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.simulate.charts import build_charts as simulate_figures
 from kschedctl.reports.simulate.model import QueueReport, QueueSample, Simulation, TimelineEvent
 from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import node, pod
 
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}

@@ -60,5 +60,5 @@ def test_reports_call_no_imported_function_that_simulates():
 
 
 def test_simulating_functions_are_detected():
-    assert "old_pods_in_the_way" in simulating_names("kschedctl.causes.changes.rollouts")
-    assert "OldPods" not in simulating_names("kschedctl.causes.changes.rollouts")
+    assert "old_pods_in_the_way" in simulating_names("kschedctl.diagnosis.causes.changes.rollouts")
+    assert "OldPods" not in simulating_names("kschedctl.diagnosis.causes.changes.rollouts")

@@ -2,10 +2,10 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, Resource
+from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
+from kschedctl.control_plane.scheduler.queue.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory
 from kschedctl.reports.wording.requeue_events import requeue_cause_text, requeue_event_texts, retry_clause
-from kschedctl.scheduler.framework.cluster_event import Action, Resource
-from kschedctl.scheduler.framework.versions import SUPPORTED
-from kschedctl.scheduler.queue.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory
 from tests.support.builders import session
 
 

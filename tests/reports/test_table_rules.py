@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.objects.units import format_in_one_unit
 from kschedctl.reports.blocked_facts import ComparedReason, RejectingNodes
 from kschedctl.reports.facts.nodes import filter_table
@@ -11,7 +12,6 @@ from kschedctl.reports.layout.document import CheckItem, Checklist, Headline, Re
 from kschedctl.reports.layout.informative_charts import informative_charts
 from kschedctl.reports.layout.node_names import NamedNode
 from kschedctl.reports.layout.tone import Tone
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces
 

@@ -14,10 +14,10 @@ import yaml
 
 from kschedctl import IN_TREE, scheduler_of
 from kschedctl import testing as kit
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain
 from kschedctl.plugin_api import AdmittedPod, NodeInfo
-from kschedctl.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.testing import check_plugin, try_plugin
 from tests.support.builders import node, pod
 

@@ -7,16 +7,16 @@ import pytest
 from commands.options import DEFAULT_TIMEOUT
 from commands.output import _MAX_WIDTH
 from kschedctl.cel import budget as cel_budget
-from kschedctl.kueue.quota_tree import MAX_COHORT_DEPTH
+from kschedctl.control_plane.kueue.quota_tree import MAX_COHORT_DEPTH
+from kschedctl.control_plane.scheduler.dra import search
+from kschedctl.control_plane.workloads.limits import MAX_ADDED_NODES, MAX_GENERATED_PODS, MAX_REPLICAS, SUPPORTED_PODS
 from kschedctl.objects.quantity import MAX_DIGITS
 from kschedctl.operations.explain.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
-from kschedctl.scheduler.dra import search
 from kschedctl.sources import content, yaml_builder
 from kschedctl.sources.object_collector import _MAX_LIST_DEPTH
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
 from kschedctl.whatif.risks.loss_simulator import MAX_LOSSES
 from kschedctl.whatif.sweeps.sweep_file import _MAX_SCENARIOS
-from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_GENERATED_PODS, MAX_REPLICAS, SUPPORTED_PODS
 
 DOCS = Path(__file__).parents[2] / "docs"
 ROWS = [

@@ -5,7 +5,9 @@ import pytest
 from tests.benchmarks.regexes import matches, patterns
 
 PATTERNS = [pytest.param(pattern, searched, id=name) for name, pattern, searched in patterns()]
-EVENT_PATTERNS = [case for case in PATTERNS if case.id.startswith("kschedctl.findings.checks") and case.values[1]]
+EVENT_PATTERNS = [
+    case for case in PATTERNS if case.id.startswith("kschedctl.diagnosis.findings.checks") and case.values[1]
+]
 
 
 def apply_to_repetitive_text(pattern, searched, length):

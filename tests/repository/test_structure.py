@@ -60,18 +60,22 @@ def documented_layers(page):
 
 def test_architecture_lists_the_enforced_layers():
     assert documented_layers(ARCHITECTURE) == [*enforced_layers("layers"), {"commands"}]
-    assert documented_layers((ROOT / "kschedctl/scheduler/README.md").read_text()) == enforced_layers("scheduler")
+    assert documented_layers((ROOT / "kschedctl/control_plane/scheduler/README.md").read_text()) == enforced_layers(
+        "scheduler"
+    )
 
 
 def test_architecture_layout_shows_every_package():
-    patterns = ("kschedctl/*/__init__.py", "kschedctl/scheduler/*/__init__.py")
+    patterns = ("kschedctl/*/__init__.py", "kschedctl/control_plane/scheduler/*/__init__.py")
     packages = {path.parent.name for pattern in patterns for path in ROOT.glob(pattern)}
     assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
 
 
 def test_one_function_writes_the_label_of_a_tested_step():
     label = re.compile(r'"(partly )?tested[" ]|\((un)?tested( in |\)[^:])')
-    assert [short(path) for path in SOURCES if label.search(path.read_text())] == ["kschedctl/causes/steps/kinds.py"]
+    assert [short(path) for path in SOURCES if label.search(path.read_text())] == [
+        "kschedctl/diagnosis/causes/steps/kinds.py"
+    ]
 
 
 def uses_of_the_process(tree):

@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
+from kschedctl.control_plane.scheduler.cycle.evaluation_cache import EvaluationCache
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.queue.queueing_hints import PluginQueueingHints
 from tests.support.builders import node, pod
 
 ZONE = "topology.kubernetes.io/zone"

@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from kschedctl.workloads.deletion_order import replica_deletion_order
-from kschedctl.workloads.deployment import ReplicaSetSize, scale
+from kschedctl.control_plane.workloads.deletion_order import replica_deletion_order
+from kschedctl.control_plane.workloads.deployment import ReplicaSetSize, scale
 from tests.support import manifests as m
 from tests.support.builders import made
 from tests.support.running_workloads import owned, running

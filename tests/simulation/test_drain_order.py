@@ -5,7 +5,7 @@ import random
 import pytest
 
 import kschedctl
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.drain import drain as drain_nodes

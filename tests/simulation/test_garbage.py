@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import kschedctl
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
-from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support.check_clusters import app
 from tests.support.crowded_clusters import random_cluster, settled

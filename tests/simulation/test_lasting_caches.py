@@ -2,7 +2,7 @@
 
 from contextlib import nullcontext
 
-from kschedctl.scheduler.cache import state
+from kschedctl.control_plane.scheduler.cache import state
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.changes.replace_pool import ReplacePool

@@ -7,13 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl import Cluster
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.errors import UsageError
 from kschedctl.simulation.bulk import fill_cluster
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import CONTROLLERS
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.store import pod_key
-from kschedctl.workloads import WorkloadKey
 from tests.support import cli, karpenter
 from tests.support.own_formats import VERSION, catalogue, scenario
 from tests.support.whatif import node, pod, replica, workload
@@ -222,7 +222,7 @@ def test_capacity_with_a_hook_respects_quota(answer, register):
 
 @pytest.mark.parametrize(("controller", "in_bulk"), [(Allows, False), (HoldsOthers, True)])
 def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatch, controller, in_bulk):
-    monkeypatch.setattr("kschedctl.workloads.limits.MIN_GENERATED_PODS", 0)
+    monkeypatch.setattr("kschedctl.control_plane.workloads.limits.MIN_GENERATED_PODS", 0)
     calls = []
     lockstep = fill_cluster._fill_all_nodes_at_once
     monkeypatch.setattr(fill_cluster, "_fill_all_nodes_at_once", lambda *args: calls.append(lockstep(*args)))

@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.findings.eviction_words import eviction_wording
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.eviction_words import eviction_wording
 from kschedctl.objects.pod import Pod
 from kschedctl.products.launch_errors import launch_error_of
 from kschedctl.products.start_failures import start_failure_of
@@ -18,7 +19,6 @@ from kschedctl.sources.evidence import MAX_MESSAGE_LENGTH, without_irrelevant_ev
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header
 from kschedctl.sources.stored_fields import as_stored_by
-from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.autoscaled_nodes import karpenter

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kschedctl.scheduler.framework.versions import DEFAULT, NEWEST
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, NEWEST
 from tests.support import cli
 from tests.support.own_formats import caveats, scenario
 from tests.support.whatif import controlled, node, pod, workload

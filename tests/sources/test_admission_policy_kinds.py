@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.admission.policies import may_change_scheduling
+from kschedctl.control_plane.admission.policies import may_change_scheduling
 from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.reduction import reduce_object

@@ -6,13 +6,13 @@ import jsonschema
 import pytest
 import yaml
 
-from kschedctl.advice.change_commands import commands_of_change
-from kschedctl.advice.definitions import Definitions
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.change_commands import commands_of_change
+from kschedctl.diagnosis.advice.definitions import Definitions
 from kschedctl.simulation.store import Store
 from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import load_manifests
-from kschedctl.workloads.manifest_set import ManifestSet
 
 NODE = {
     "apiVersion": "v1",

@@ -131,8 +131,8 @@ def test_role_lists_both_kinds(folder):
 
 def test_names_messages_and_versions_belong_to_their_own_kind(folder):
     script = f"""
-from kschedctl.scheduler.framework.versions import parse_version
-from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.control_plane.scheduler.framework.versions import parse_version
+from kschedctl.control_plane.scheduler.framework.versions.served_apis import unserved_api_error
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import BY_GROUP_KIND, kind_of
 from kschedctl.sources.missing_kinds import forbidden

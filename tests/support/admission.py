@@ -4,11 +4,11 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.existing_pods import ExistingPodAdmission
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.pod_requests import admit_in_context
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.context import AdmissionContext
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod

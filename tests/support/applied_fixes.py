@@ -8,13 +8,16 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.group_candidates import GroupAdvice
-from kschedctl.advice.question import PodToFix
-from kschedctl.advice.search_limits import FULL_LIMITS
-from kschedctl.causes.steps.edits import (
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.apply_decision import evict_and_retry
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.group_candidates import GroupAdvice
+from kschedctl.diagnosis.advice.question import PodToFix
+from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
+from kschedctl.diagnosis.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
     ObjectPatch,
@@ -32,13 +35,10 @@ from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.fixes.blocked_pods import CandidateFinder
 from kschedctl.operations.shared.fixes.pod_questions import fixes_for_one_cycle
 from kschedctl.reports.suggest.build import fix_report
-from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import reference_key
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.workloads.manifest_set import ManifestSet
 
 Data = dict[str, Any]
 

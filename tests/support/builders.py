@@ -7,23 +7,23 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.feature_gates import AdmissionGates
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.context import AdmissionContext
+from kschedctl.control_plane.admission.feature_gates import AdmissionGates
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.extenders.transport import Transport
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.status import Status
+from kschedctl.control_plane.scheduler.framework.versions import Version, feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import config_with_plugins
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
-from kschedctl.scheduler.extenders.transport import Transport
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.framework.status import Status
-from kschedctl.scheduler.framework.versions import Version, feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.out_of_tree import config_with_plugins
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 
 Data = dict[str, Any]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates, get_version
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates, get_version
-from kschedctl.scheduler.plugins.registry import IN_TREE
 
 Data = dict[str, Any]
 

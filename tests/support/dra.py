@@ -6,26 +6,32 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.dra import AllocationResult, DeviceClass, ResourceClaim, ResourceSlice
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.dra.allocator import (
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.dra.allocator import (
     AllocationOutcome,
     Allocator,
     AllocatorFailure,
     DeviceSolution,
     NoSolution,
 )
-from kschedctl.scheduler.dra.claim_tracker import ClaimTracker, DeviceInventory
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem
-from kschedctl.scheduler.dra.device_classes import DeviceClassIndex
-from kschedctl.scheduler.dra.features import Features, features_from_gates
-from kschedctl.scheduler.dra.pod_claims import NodeFilterResult, NodeFit, PodClaims, filter_node, pre_filter
-from kschedctl.scheduler.framework.versions import Version, feature_gates
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.dra.claim_tracker import ClaimTracker, DeviceInventory
+from kschedctl.control_plane.scheduler.dra.claims import DeviceClaimProblem
+from kschedctl.control_plane.scheduler.dra.device_classes import DeviceClassIndex
+from kschedctl.control_plane.scheduler.dra.features import Features, features_from_gates
+from kschedctl.control_plane.scheduler.dra.pod_claims import (
+    NodeFilterResult,
+    NodeFit,
+    PodClaims,
+    filter_node,
+    pre_filter,
+)
+from kschedctl.control_plane.scheduler.framework.versions import Version, feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.objects.dra import AllocationResult, DeviceClass, ResourceClaim, ResourceSlice
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 
 T = TypeVar("T", bound=TopLevel)
 Raw = dict[str, Any]

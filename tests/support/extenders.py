@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from kschedctl.scheduler.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply
+from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCall, ExtenderCallError, HttpReply
 
 Data = dict[str, Any]
 URL = "http://x.example/sched"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.framework.versions import Version
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.gangs.decision import GroupDecision, MemberDecision
-from kschedctl.scheduler.gangs.queue_run import QueueRun
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.framework.versions import Version
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.gangs.decision import GroupDecision, MemberDecision
+from kschedctl.control_plane.scheduler.gangs.queue_run import QueueRun
 from tests.support.builders import Data, enter, pod, session
 
 API = {"1.36": "scheduling.k8s.io/v1alpha2", "1.37": "scheduling.k8s.io/v1beta1"}

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration, load_configuration
-from kschedctl.scheduler.framework.configuration.legacy import Translation, translate
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.versions import feature_gates, get_version
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.configuration import (
+    Profile,
+    SchedulerConfiguration,
+    load_configuration,
+)
+from kschedctl.control_plane.scheduler.framework.configuration.legacy import Translation, translate
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates, get_version
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 
 Data = dict[str, Any]
 VERSION = get_version("1.36")

@@ -5,7 +5,7 @@ from itertools import product
 
 import numpy as np
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.requirements import PlanRequirements

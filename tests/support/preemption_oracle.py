@@ -1,6 +1,6 @@
 """A naive reference for preemption: one node and one victim at a time, on the real cluster state.
 
-It shares only Go's sort with `kschedctl.scheduler.preemption`, and that sort has its own tests. All plugins are rerun
+It shares only Go's sort with `scheduler.preemption`, and that sort has its own tests. All plugins are rerun
 from PreFilter after every removal and reprieve.
 """
 
@@ -10,16 +10,16 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.runtime import Framework
+from kschedctl.control_plane.scheduler.framework.status import Code, Status
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.go_sort import go_sort
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.runtime import Framework
-from kschedctl.scheduler.framework.status import Code, Status
 
 
 @dataclass(frozen=True)

@@ -2,8 +2,8 @@
 
 import re
 
-from kschedctl.findings.finding import Prominence
-from kschedctl.findings.registry import prominence_of
+from kschedctl.diagnosis.findings.finding import Prominence
+from kschedctl.diagnosis.findings.registry import prominence_of
 
 COLUMNS = 80
 DELETES = re.compile(r"kubectl (delete|replace|rollout (restart|undo)|drain(?!.*--dry-run)) |/eviction|NoExecute$")

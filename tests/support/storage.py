@@ -7,7 +7,19 @@ from typing import Any
 
 import msgspec
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod as place
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import Version, feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -21,18 +33,6 @@ from kschedctl.objects.storage import (
     StorageClass,
     VolumeAttachment,
 )
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import place_pod as place
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import Version, feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.registry import IN_TREE
-from kschedctl.scheduler.volumes.catalog import StorageCatalog
 
 Data = dict[str, Any]
 

@@ -5,15 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kschedctl.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.versions import Version, get_version
+from kschedctl.control_plane.scheduler.queue.api_server import ApiServer
+from kschedctl.control_plane.scheduler.queue.event_log import EventType, RunEvent
+from kschedctl.control_plane.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from kschedctl.control_plane.scheduler.queue.timed_changes import (
+    TimedChange,
+    create_object,
+    delete_object,
+    find_object,
+    put_object,
+)
 from kschedctl.objects.kinds import KINDS
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.framework.versions import Version, get_version
-from kschedctl.scheduler.queue.api_server import ApiServer
-from kschedctl.scheduler.queue.event_log import EventType, RunEvent
-from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
-from kschedctl.scheduler.queue.timed_changes import TimedChange, create_object, delete_object, find_object, put_object
 from tests.support.builders import Data, made, session
 
 V1_36 = get_version("1.36")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.modes import EffectsModel, RolloutMode

@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.plugin_api import (
     Code,
     ExtensionPoint,
@@ -14,7 +15,6 @@ from kschedctl.plugin_api import (
     Reads,
     Verdicts,
 )
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.testing import check_plugin, node, pod, try_plugin
 
 P = ExtensionPoint

@@ -6,26 +6,26 @@ from collections.abc import Sequence
 
 import pytest
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.workloads import Workload
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.bulk import fill_cluster, node_copies
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, CapacityResult, FillRequest
 from kschedctl.whatif.capacity.headroom import parse_headroom
 from kschedctl.whatif.changes.changes import AddNode, DrainNodes, RemoveNode
 from kschedctl.whatif.changes.replicas import ReplicaSource
-from kschedctl.workloads import Workload
 from tests.support.builders import profile
 from tests.support.call_limit import max_calls
 from tests.support.whatif import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload

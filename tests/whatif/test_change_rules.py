@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
 from kschedctl.simulation.api_state import ApiState
@@ -12,7 +13,6 @@ from kschedctl.whatif.changes.changes import AddNode, Delete, DrainNodes, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch, with_patches
 from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas
 from kschedctl.whatif.simulate import SimulationSpec, build_api_state
-from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.builders import session

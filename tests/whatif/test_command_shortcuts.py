@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from kschedctl import Cluster, OverviewQuestion, capacity_overview
-from kschedctl.causes.suspects.witnessed_changes import NodeChanges
+from kschedctl.control_plane.scheduler.cache.undo_journal import Journal
+from kschedctl.control_plane.scheduler.cycle.ordinary_pods import OrdinaryPods
+from kschedctl.control_plane.scheduler.volumes import cluster_storage
+from kschedctl.diagnosis.causes.suspects.witnessed_changes import NodeChanges
 from kschedctl.operations.check.risks import ClusterRisks
-from kschedctl.scheduler.cache.undo_journal import Journal
-from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
-from kschedctl.scheduler.volumes import cluster_storage
 from kschedctl.simulation.informer import Informer
 from kschedctl.whatif import cuts
 from kschedctl.whatif.node_planning import removal_search

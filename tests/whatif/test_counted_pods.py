@@ -8,17 +8,17 @@ from collections import Counter
 import pytest
 
 from kschedctl import Cluster, ComparisonQuestion, compare, scheduler_of
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.workloads import limits
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import AddNode, Cordon, Scale
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads import limits
 from tests.support.builders import node, profile
 from tests.support.input_files import write_list
 from tests.support.random_clusters import SHAPES, random_objects

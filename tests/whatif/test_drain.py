@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.errors import UsageError
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin

@@ -2,9 +2,9 @@
 
 import pytest
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
-from kschedctl.workloads import WorkloadKey
 from tests.support.whatif import Data, controlled, node, pod, run, workload
 
 NODES = [node("n1", cpu="2", labels={"pool": "old"}), node("n2", cpu="2", labels={"pool": "new"})]

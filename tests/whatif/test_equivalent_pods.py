@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from tests.support.builders import node, pod, session
 

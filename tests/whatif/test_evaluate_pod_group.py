@@ -2,9 +2,9 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.versions import get_version
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from tests.support.builders import made, node, pod, session
 from tests.support.gangs import GATES, group, members

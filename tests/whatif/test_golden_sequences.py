@@ -6,16 +6,16 @@ from pathlib import Path
 import pytest
 
 import kschedctl.conformance
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import GoldenCase, read_cases
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.workloads import workload_key
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.workloads import workload_key
 from tests.support.whatif import without_controllers
 
 FOLDER = Path(kschedctl.conformance.__file__).parent / "golden"

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from kschedctl.scheduler.queue.event_log import EventType
+from kschedctl.control_plane.scheduler.queue.event_log import EventType
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from tests.support.builders import profile
 from tests.support.random_clusters import random_objects, random_pod

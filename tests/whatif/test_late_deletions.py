@@ -4,9 +4,9 @@ import pickle
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import TiePreference
+from kschedctl.control_plane.scheduler.cycle.options import TiePreference
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.order import EventOrder, LateDeletion
-from kschedctl.workloads import WorkloadKey
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -6,9 +6,9 @@ import itertools
 import pytest
 import yaml
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.base_revision import change_alone
 from kschedctl.whatif.manifests import load_manifests
-from kschedctl.workloads import WorkloadKey
 
 
 def manifest(name):

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kschedctl.control_plane.workloads.limits import SUPPORTED_NODES
 from kschedctl.whatif.capacity.node_count import NodeCountResult, fewest_nodes
-from kschedctl.workloads.limits import SUPPORTED_NODES
 
 
 def tries_for(gains, target, now=0, shapes=1):

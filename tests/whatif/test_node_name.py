@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Cordon, DrainNodes, RemoveNode
 from kschedctl.whatif.disruption.drain import drain

@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.errors import InputError, UsageError
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.scenarios.check_results import ExpectationResult

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.orders import Course, Question, attempts, compare_orders, is_worth_repeating, tightest
 from kschedctl.whatif.risks.disruption import Disruption

@@ -14,16 +14,16 @@ import pytest
 from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
 from kschedctl.conformance.scenario import read_cases
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.apply_decision import evict_and_retry, place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, feature_gates
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from tests.support.builders import enter, made
 from tests.support.random_clusters import random_objects, random_pod

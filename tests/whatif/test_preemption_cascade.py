@@ -7,9 +7,9 @@ import pytest
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.workloads.controllers import MIRROR_ANNOTATION
 from kschedctl.whatif.evaluation.preemption_cascade import simulate_cascade
-from kschedctl.workloads.controllers import MIRROR_ANNOTATION
 from tests.support.builders import decide, node, pod, session
 from tests.support.hypothesis_profiles import examples
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.framework.versions import get_version
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod

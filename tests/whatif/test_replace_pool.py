@@ -3,7 +3,11 @@
 import pytest
 
 from kschedctl import Cluster, ReplacePool
-from kschedctl.autoscaling.instance_types.estimates import Estimate, estimate_allocatable, estimate_pod_limit
+from kschedctl.control_plane.autoscaling.instance_types.estimates import (
+    Estimate,
+    estimate_allocatable,
+    estimate_pod_limit,
+)
 from kschedctl.errors import UsageError
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.sources.load import load

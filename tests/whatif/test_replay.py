@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.queue.queued_pod import Subqueue
 from kschedctl.errors import InputError, UsageError
-from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.scheduler.arrivals import Arrival, ReplayTime
 from kschedctl.simulation.scheduler.replay import QueueResult, ReplaySettings

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.disruption.drain import drain

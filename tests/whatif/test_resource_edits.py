@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
-from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support.cases import parsed, patched, web
 

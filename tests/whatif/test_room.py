@@ -3,7 +3,7 @@
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.whatif.node_planning.limit_names import limit_names
 from kschedctl.whatif.room import shortages_by_pod
 from kschedctl.whatif.simulate import SimulationSpec, simulate

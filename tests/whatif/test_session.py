@@ -3,9 +3,9 @@ from collections.abc import Callable
 
 import pytest
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, FillRequest
 from kschedctl.whatif.changes.replicas import ReplicaSource

@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.well_known import ACCEPT_RISKS
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect

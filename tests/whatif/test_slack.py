@@ -5,7 +5,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.orders import ENOUGH_SLACK, Question, attempts, compare_orders, is_worth_repeating, slack_of

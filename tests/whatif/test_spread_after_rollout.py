@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.rollout_spread import spreads_after_rollout, violated_spreads
-from kschedctl.workloads import WorkloadKey
 from tests.support.builders import HOST, enter, node, pod, session
 
 _KEY = WorkloadKey("Deployment", "default", "web")

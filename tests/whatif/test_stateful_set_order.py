@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.objects.node import Taint
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, Scale, TaintNodes
 from kschedctl.whatif.simulate import SimulationResult

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import given
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import ObjectMeta
@@ -20,7 +21,6 @@ from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.operations import transaction as documented
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Cordon, Delete

@@ -5,7 +5,12 @@ A Node owner counts the same as the annotation.
 
 import pytest
 
-from kschedctl.workloads.controllers import MIRROR_ANNOTATION, is_daemon_set_pod, is_recreated, is_static_pod
+from kschedctl.control_plane.workloads.controllers import (
+    MIRROR_ANNOTATION,
+    is_daemon_set_pod,
+    is_recreated,
+    is_static_pod,
+)
 from tests.support.builders import made, pod
 
 NODE = {"apiVersion": "v1", "kind": "Node", "name": "n1"}

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.workloads.deletion_order import job_deletion_order, replica_deletion_order
+from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.pod import Pod
-from kschedctl.workloads.deletion_order import job_deletion_order, replica_deletion_order
-from kschedctl.workloads.readiness import is_ready
 from tests.support.builders import Data, made, pod
 
 NOT_READY = {"conditions": [{"type": "Ready", "status": "False"}]}

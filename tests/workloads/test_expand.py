@@ -1,11 +1,11 @@
 import pytest
 
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.workloads import expand, with_generated_claims
+from kschedctl.control_plane.workloads.daemon_set import pinned_node
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.workloads import expand, with_generated_claims
-from kschedctl.workloads.daemon_set import pinned_node
 from tests.support.workload_snippets import all_from_yaml, from_yaml
 
 DEPLOYMENT = """

@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.workloads import Ownership, PodsByWorkload, WorkloadKey
+from kschedctl.control_plane.workloads import Ownership, PodsByWorkload, WorkloadKey
 from tests.support.workload_snippets import all_from_yaml, from_yaml
 
 OBJECTS = """

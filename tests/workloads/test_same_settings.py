@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.workloads.same_settings import has_same_settings
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
 from tests.support import manifests as m
 from tests.support.server_defaults import with_server_defaults
 from tests.support.whatif import objects

@@ -3,8 +3,8 @@
 import pytest
 from msgspec import convert
 
+from kschedctl.control_plane.workloads.stateful_set_sync import Replica, SyncRules, update_stateful_set
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.workloads.stateful_set_sync import Replica, SyncRules, update_stateful_set
 
 STATES = {
     "+": Replica(),

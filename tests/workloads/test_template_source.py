@@ -2,10 +2,10 @@
 
 import msgspec
 
+from kschedctl.control_plane.workloads.names import template_hash
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.manifest_spec import with_manifest
-from kschedctl.workloads.names import template_hash
-from kschedctl.workloads.replica_sets import is_same_template
 
 WRITTEN = {
     "apiVersion": "apps/v1",

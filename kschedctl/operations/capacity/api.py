@@ -16,14 +16,21 @@ from typing import BinaryIO, Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.request import Refused
-from kschedctl.causes.base import BlockCause, BlockedWorkload
-from kschedctl.causes.diagnosis.diagnose import diagnose
-from kschedctl.causes.facts import PodFacts
-from kschedctl.errors import UsageError
-from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.request import Refused
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.release import ignored_hooks
+from kschedctl.control_plane.workloads.replica_bounds import Autoscaler, scale_target_key
+from kschedctl.control_plane.workloads.workload import groups_named_by
+from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload
+from kschedctl.diagnosis.causes.diagnosis.diagnose import diagnose
+from kschedctl.diagnosis.causes.facts import PodFacts
+from kschedctl.diagnosis.findings.required_kinds import Effects
+from kschedctl.diagnosis.findings.subjects import (
     AppliedObjects,
     AppliedRelease,
     ChangesBeforeCount,
@@ -33,7 +40,8 @@ from kschedctl.findings.subjects import (
     adds_nodes,
     prepared_for_release,
 )
-from kschedctl.findings.unread_kinds import why_inspected
+from kschedctl.diagnosis.findings.unread_kinds import why_inspected
+from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
@@ -55,9 +63,6 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import pod_summary, with_caveats
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 from kschedctl.simulation.pod_groups import schedules_groups
@@ -77,11 +82,6 @@ from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.evaluation.references import resolve_reference
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.release import ignored_hooks
-from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
-from kschedctl.workloads.workload import groups_named_by
 
 _MAX_NEW_PODS_FOR_FIXES: Final = 500
 

@@ -17,16 +17,17 @@ from typing import BinaryIO, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload, named
-from kschedctl.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload, named
+from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.diagnosis.findings.checks.cuts import cut_findings
+from kschedctl.diagnosis.findings.checks.decisions import NO_REQUESTS
+from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE
+from kschedctl.diagnosis.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.required_kinds import Effects
+from kschedctl.diagnosis.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
 from kschedctl.errors import InputError, Place
-from kschedctl.findings.checks.cuts import cut_findings
-from kschedctl.findings.checks.decisions import NO_REQUESTS
-from kschedctl.findings.checks.growth import GROWTH_COVERS_LITTLE
-from kschedctl.findings.checks.orders import ORDER_DEPENDENT
-from kschedctl.findings.finding import Finding
-from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -55,7 +56,6 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads.workload import WorkloadKey
 
 
 class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):

@@ -11,7 +11,7 @@ from functools import reduce
 from operator import or_
 from typing import Final
 
-from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.diagnosis.causes.base import BlockedWorkload, named
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk
 from kschedctl.reports.check.model import CapacityShortage, Check

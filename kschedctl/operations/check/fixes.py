@@ -8,11 +8,12 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import STILL_FAILS, FixOutcome
-from kschedctl.advice.search.proof import limited_by
-from kschedctl.causes.steps.fix_keys import FixKey, distinct_fixes
-from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.question import STILL_FAILS, FixOutcome
+from kschedctl.diagnosis.advice.search.proof import limited_by
+from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, distinct_fixes
+from kschedctl.diagnosis.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.operations.check.risk_fixes import fixes_for_group
 from kschedctl.operations.check.risks import ClusterRisks, FoundRisk
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults
@@ -27,7 +28,6 @@ from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.compat_keys import with_risk_fixes
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_SMALL_CLUSTER_PODS: Final = 3000
 _FIXED_GROUPS: Final = 8

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import Final
 
-from kschedctl.advice.question import FailedSimulation, TrialInputs
-from kschedctl.advice.trials import in_order_of_events
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.question import FailedSimulation, TrialInputs
+from kschedctl.diagnosis.advice.trials import in_order_of_events
 from kschedctl.reports.grouping import grouped
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.beyond_help import is_pinned_to_lost
 from kschedctl.whatif.orders import DEFAULT_ORDERS, Question, numbered_order
@@ -17,7 +18,6 @@ from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.search import affected_workloads
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 _MAX_SIMULATIONS: Final = 3
 

@@ -7,16 +7,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
-from kschedctl.advice.search.proof import for_whole_question
-from kschedctl.advice.search_limits import DEFAULT_LIMITS
-from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials
-from kschedctl.causes.pods.replicas_together import spread_candidates
-from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.controllers import ReplicasTogether
-from kschedctl.causes.steps.costs import COSTS
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.diagnosis.advice.search.proof import for_whole_question
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.diagnosis.advice.trials import MAX_CYCLES, MIN_RUNS, Trials
+from kschedctl.diagnosis.causes.pods.replicas_together import spread_candidates
+from kschedctl.diagnosis.causes.stages.base import StageCause
+from kschedctl.diagnosis.causes.stages.controllers import ReplicasTogether
+from kschedctl.diagnosis.causes.steps.costs import COSTS
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.check.group_simulations import GroupSimulations
@@ -31,7 +34,6 @@ from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_am
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
@@ -39,8 +41,6 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_SPREAD_WORKLOADS: Final = 10
 _NEW_PODS: Final = FailedSimulation(Question(), lambda pod: not pod.was_pending)

@@ -11,11 +11,13 @@ from typing import Final, get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.stages.admission import AdmissionDenied
-from kschedctl.causes.stages.base import StageCause
-from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
-from kschedctl.findings.subjects import Disruptions
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload
+from kschedctl.diagnosis.causes.stages.admission import AdmissionDenied
+from kschedctl.diagnosis.causes.stages.base import StageCause
+from kschedctl.diagnosis.findings.checks.failures import CONTROL_PLANE_LOST
+from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
@@ -37,7 +39,6 @@ from kschedctl.reports.facts.build import reports_with_facts
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.recency import Staleness
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
@@ -50,7 +51,6 @@ from kschedctl.whatif.risks.search import RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 _MIN_PODS_FOR_SKIPPING: Final = 500
 """The whole check of a smaller cluster takes a few seconds."""

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.operations.check.risks import FoundRisk
@@ -16,7 +17,6 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationSpec
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def since_for_risks(cluster: Cluster, failing: Sequence[FoundRisk]) -> SinceResult:

@@ -19,6 +19,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -34,11 +37,8 @@ from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.build import make_explainer
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _MAX_EXPLAINED: Final = 50
 
@@ -114,7 +114,7 @@ def _compare(
 
 def _diagnosed_regressions(after: PreparedSimulation, spec: SimulationSpec, titles: Container[str]) -> list[Blocked]:
     """Return why the second side does not schedule some workloads."""
-    from kschedctl.causes.diagnosis.blocked import blocked_workloads  # only a regression needs them
+    from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads  # only a regression needs them
     from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster, blocked_in
     from kschedctl.reports.facts.build import reports_with_facts
 

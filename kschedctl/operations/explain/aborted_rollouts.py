@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.search.proof import before_further_step
+from kschedctl.diagnosis.advice.search.proof import before_further_step
 from kschedctl.objects.phrases import join_sentences
 from kschedctl.objects.pod import PodStatus
 from kschedctl.objects.wording import Wording, describe_command, quotation

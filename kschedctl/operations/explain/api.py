@@ -21,11 +21,16 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
-from kschedctl.causes.base import BlockCause
-from kschedctl.causes.steps.costs import COSTS
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.node_search import num_feasible_nodes_to_find
+from kschedctl.control_plane.scheduler.framework.configuration import Profile, SchedulerConfiguration
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
+from kschedctl.diagnosis.causes.base import BlockCause
+from kschedctl.diagnosis.causes.steps.costs import COSTS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -53,12 +58,7 @@ from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.shortfalls import record_report
 from kschedctl.reports.model import ClusterSummary
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
-from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
-from kschedctl.workloads.controllers import is_static_pod
 
 if TYPE_CHECKING:
     from kschedctl.operations.shared.inputs.scale_up import PodScaleUp
@@ -343,8 +343,8 @@ def _with_cause(
     pod: PodRecord,
     scale_up: PodScaleUp | None,
 ) -> tuple[Explanation, BlockCause]:
-    from kschedctl.causes.diagnosis.diagnose import diagnose  # only a failure needs these
-    from kschedctl.causes.facts import PodFacts
+    from kschedctl.diagnosis.causes.diagnosis.diagnose import diagnose  # only a failure needs these
+    from kschedctl.diagnosis.causes.facts import PodFacts
     from kschedctl.reports.explain.blocked_rollout import predecessors_report
 
     cluster = request.cluster
@@ -430,12 +430,14 @@ def _diagnosed(
     if symptom is not None and not report.needs_preemption:
         return _with_cause(report, symptom, request, pod, scale_up)
     if symptom is not None:
-        from kschedctl.causes.diagnosis.diagnose import compared_symptom  # only a failure needs these
-        from kschedctl.causes.facts import PodFacts
+        from kschedctl.diagnosis.causes.diagnosis.diagnose import compared_symptom  # only a failure needs these
+        from kschedctl.diagnosis.causes.facts import PodFacts
 
         return report, compared_symptom(PodFacts(request.cluster.session, pod, report.reasons, symptom))
     if report.outcome == "NoProfile" and (source := pod.pod.source):
-        from kschedctl.causes.diagnosis.other_schedulers import scheduler_refusal  # most pods use a simulated profile
+        from kschedctl.diagnosis.causes.diagnosis.other_schedulers import (
+            scheduler_refusal,  # most pods use a simulated profile
+        )
 
         cause = scheduler_refusal(request.cluster.records, source)
         return replace(report, cause=cause_report(cause) if cause else None), cause

@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.causes.base import key_of_named
-from kschedctl.findings.checks.waits import waiting_finding
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.volumes.multi_attach import are_revisions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.findings.checks.waits import waiting_finding
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
@@ -24,8 +27,6 @@ from kschedctl.reports.explain.shortfalls import record_report, shortfall_report
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.volumes.multi_attach import are_revisions
 from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE, StartRule
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.replacement import running_pod
@@ -35,10 +36,9 @@ from kschedctl.whatif.missing_pods import Shortfall, ready_and_desired
 from kschedctl.whatif.shortfall_wording import down_node_wording
 from kschedctl.whatif.stuck_bound_pods import bound_pod_shortfall
 from kschedctl.whatif.stuck_revisions import OLD_REVISION
-from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    from kschedctl.diagnosis.advice.fix import Fix
 
 _FIXABLE_RULES: Final = (OLD_REVISION, MULTI_ATTACH_RULE, UNBOUND_CLAIM_RULE)
 _MAX_SEARCHES: Final = 5
@@ -78,7 +78,7 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     reports = bound_pod_reports(cluster, pod_records)
     if not any(report.shortfall for report in reports):
         return reports
-    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs these
+    from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs these
     from kschedctl.operations.shared.diagnosis import blocked
 
     settled = blocked.blocked_cluster(cluster)
@@ -176,7 +176,7 @@ class _BoundPodExplainer:
 def _old_revision_cause(shortfall: Shortfall) -> RootCause | None:
     if shortfall.reason.rule != OLD_REVISION:
         return None
-    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+    from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs it
 
     return cause_report(cause_of_reason(shortfall.reason, shortfall.workload))
 

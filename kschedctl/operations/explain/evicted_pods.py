@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.findings.checks.past_preemptions import RECENTLY_EVICTED, priority_of
-from kschedctl.findings.eviction_words import eviction_wording, evictions_summary
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.references import match_reference
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.checks.past_preemptions import RECENTLY_EVICTED, priority_of
+from kschedctl.diagnosis.findings.eviction_words import eviction_wording, evictions_summary
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
@@ -24,8 +26,6 @@ from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
 from kschedctl.simulation.recorded_evictions import PastEviction, past_evictions
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.references import match_reference
 
 
 def explain_evicted(cluster: Cluster, reference: str, namespace: str | None = None) -> Explanation | None:

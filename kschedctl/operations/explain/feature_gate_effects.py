@@ -12,7 +12,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.framework.versions import FeatureGates
+from kschedctl.control_plane.scheduler.framework.versions.supported import SUPPORTED
 from kschedctl.errors import ConfigurationError, UnsupportedError, UsageError
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.phrases import format_names, join_with_or
@@ -20,10 +24,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.framework.versions import FeatureGates
-from kschedctl.scheduler.framework.versions.supported import SUPPORTED
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _MAX_GATES_TIMES_OBJECTS: Final = 20_000

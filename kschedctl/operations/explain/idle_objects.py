@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.findings.checks.daemon_sets import skipped_nodes
+from kschedctl.control_plane.workloads import expand
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.checks.daemon_sets import skipped_nodes
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
@@ -16,7 +17,6 @@ from kschedctl.reports.explain.present_model import OwnState
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.whatif.evaluation.references import named_object
 from kschedctl.whatif.stuck_bound_pods import named_pod_shortfall
-from kschedctl.workloads import expand
 
 
 def explain_idle(cluster: Cluster, reference: str, namespace: str | None) -> Explanation | None:

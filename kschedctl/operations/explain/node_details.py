@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.errors import UsageError
 from kschedctl.objects.node_selection import did_you_mean, match_node_name
 from kschedctl.objects.phrases import format_names
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.node_details import NodeStory, build_node_details
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    from kschedctl.diagnosis.advice.fix import Fix
 
 _MAX_NODES: Final = 20
 _MAX_HIGHER_RANKED: Final = 3
@@ -91,7 +91,7 @@ def _fixes_for_node(
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
-    from kschedctl.advice.pod_trial import trial_for_node, trial_for_preference
+    from kschedctl.diagnosis.advice.pod_trial import trial_for_node, trial_for_preference
     from kschedctl.operations.shared.fixes.pod_questions import candidates_for, fixes_for_one_cycle
 
     session = request.cluster.session

@@ -8,9 +8,15 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import Remark
-from kschedctl.causes.recorded.rejection import recorded_rejection
-from kschedctl.findings.checks.cluster_input import PODS_ON_UNKNOWN_NODES
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.framework.recorded_message import (
+    has_same_reasons,
+    parse_message,
+    recorded_scheduler_message,
+)
+from kschedctl.diagnosis.causes.base import Remark
+from kschedctl.diagnosis.causes.recorded.rejection import recorded_rejection
+from kschedctl.diagnosis.findings.checks.cluster_input import PODS_ON_UNKNOWN_NODES
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster, with_blocked_pod
@@ -19,8 +25,6 @@ from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.build import ReportHeader, recorded_explanation
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.framework.recorded_message import has_same_reasons, parse_message, recorded_scheduler_message
 from kschedctl.simulation.records import is_from_scheduler
 from kschedctl.sources.snapshot import NAMESPACE_ONLY
 

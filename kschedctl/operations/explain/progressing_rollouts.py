@@ -7,19 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import revision_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.records import SILENT_GRACE, Records
 from kschedctl.simulation.replicas import is_in_rollout
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.missing_pods import Shortfall
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import revision_of
 
 
 def progressing_rollouts(

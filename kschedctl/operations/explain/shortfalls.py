@@ -9,13 +9,16 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.admission.quota import recorded_shortages
-from kschedctl.advice.best_effort import best_effort, candidate_errors, fix_errors
-from kschedctl.causes.base import BlockedWorkload, key_of_named, named
-from kschedctl.causes.refusals import with_recorded_rule
-from kschedctl.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
-from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.findings.checks.waits import waiting_finding
+from kschedctl.control_plane.admission.quota import recorded_shortages
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.workload import key_of, pod_template
+from kschedctl.diagnosis.advice.best_effort import best_effort, candidate_errors, fix_errors
+from kschedctl.diagnosis.causes.base import BlockedWorkload, key_of_named, named
+from kschedctl.diagnosis.causes.refusals import with_recorded_rule
+from kschedctl.diagnosis.causes.stages.quota_demand import limits_exceeded_at_peak, quota_demand
+from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
+from kschedctl.diagnosis.findings.checks.waits import waiting_finding
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
@@ -41,17 +44,14 @@ from kschedctl.reports.quota_increases import (
 )
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.whatif.aborted_rollouts import ROLLOUT_ABORTED, AbortedRollout, aborted_rollouts
 from kschedctl.whatif.missing_pods import lacks_ready_pods, ready_and_desired, unready_among
 from kschedctl.whatif.shortfalls import Shortfall, find_shortfalls, next_pod
 from kschedctl.whatif.unexplained_waits import unexplained_waits
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import key_of, pod_template
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    from kschedctl.diagnosis.advice.fix import Fix
     from kschedctl.operations.shared.inputs.queue_decisions import WaitingWorkload
     from kschedctl.simulation.records import Records
 
@@ -100,8 +100,8 @@ def explain_missing_first(
 @best_effort
 def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
     """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
-    from kschedctl.advice.question import FixOutcome
-    from kschedctl.advice.search.proof import limited_by
+    from kschedctl.diagnosis.advice.question import FixOutcome
+    from kschedctl.diagnosis.advice.search.proof import limited_by
     from kschedctl.operations.shared.fixes.pod_questions import fixes_for_all  # most reports need no simulation
     from kschedctl.reports.suggest.build import fix_report
 
@@ -307,7 +307,7 @@ class StuckWorkloads:
 
     def entry(self, shortfall: ShortfallReport) -> BlockedWorkload:
         """Return the workload of one of the reports, with its cause."""
-        from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+        from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs it
 
         key = key_of_named(shortfall.workload)
         pod = self._blocked_pod(key, is_missing=shortfall.blocked_by.stage == "create")
@@ -352,7 +352,7 @@ class StuckWorkloads:
             return self._search_dead_node_fixes(report, workload, shortfalls[0].reason)
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=self._search_fixes(workload, [workload]))
-        from kschedctl.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
+        from kschedctl.diagnosis.causes.stages.quota import defaults_text, excess_requests  # only a failure needs them
 
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
@@ -402,7 +402,7 @@ class StuckWorkloads:
         """Keep the fixes for a pod on a dead node, and return its report without advice that has failed."""
         if not self.cluster.options.fixes or next(self._dead_node_searches, None) is None:
             return report
-        from kschedctl.advice.sources.start_steps import dead_node_of  # most reports need no simulation
+        from kschedctl.diagnosis.advice.sources.start_steps import dead_node_of  # most reports need no simulation
         from kschedctl.operations.shared.fixes.pod_questions import fixes_by_replacement
         from kschedctl.reports.suggest.build import fix_report
 

@@ -8,11 +8,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
 _POLICIES: Final = (

@@ -7,10 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.diagnosis.blocked import blocked_workloads
-from kschedctl.causes.pods.preemptors import Preempted
-from kschedctl.causes.stages.base import StageCause
+from kschedctl.diagnosis.causes.base import BlockedWorkload
+from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.diagnosis.causes.pods.preemptors import Preempted
+from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.shared.diagnosis.blocked import (

@@ -8,7 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.blocked import blocked_in
 from kschedctl.operations.shared.inputs.inspectors import add_causes
@@ -24,7 +25,6 @@ from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 _MAX_DIAGNOSED_DRAINS: Final = 3
 

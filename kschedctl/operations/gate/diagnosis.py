@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.advice.fix import Fix
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.steps.kinds import MISTAKE_KINDS, FixKind
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, FixKind
 from kschedctl.observer import SILENT
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate.baseline import Baseline, optional_check
@@ -58,7 +58,7 @@ def diagnose(
     fixes: list[Fix] = []
     suggests_changes = any(blocker.suggests_changes for blocker in verdict.blockers)
     if cluster.options.fixes and (blocked or suggests_changes or not verdict.meets_expectations):
-        from kschedctl.advice.search.proof import with_preemption_note
+        from kschedctl.diagnosis.advice.search.proof import with_preemption_note
         from kschedctl.operations.gate.failed_trials import FailedLosses
         from kschedctl.operations.gate.scenario_fixes import scenario_advice, without_failed_advice
 
@@ -95,7 +95,7 @@ def _with_largest_size(
     losses: FailedLosses,
 ) -> list[Fix]:
     """Add a smaller release that passes, unless the first fix already corrects a field to a better value."""
-    from kschedctl.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
+    from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome  # only a failure needs these
     from kschedctl.operations.gate.largest_size import SizeTests, largest_size_fixes
     from kschedctl.operations.shared.fixes.labels import outcome_of_fix
     from kschedctl.operations.shared.fixes.questions import definitions_of

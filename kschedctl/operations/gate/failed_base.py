@@ -7,15 +7,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
-from kschedctl.findings.finding import ChangeableAnswer, Finding
-from kschedctl.findings.wording import titles_of
+from kschedctl.control_plane.workloads.workload import user_facing_key
+from kschedctl.diagnosis.findings.checks.deployed_charts import HISTORY_UNKNOWN
+from kschedctl.diagnosis.findings.finding import ChangeableAnswer, Finding
+from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.shared.at_rest import pruned_objects
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.whatif.scenarios.release_scope import as_upgrade
-from kschedctl.workloads.workload import user_facing_key
 
 
 class OtherRequest(NamedTuple):

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.advice.question import FailedSimulation
-from kschedctl.advice.trials import in_order_of_events, trial_options
+from kschedctl.diagnosis.advice.question import FailedSimulation
+from kschedctl.diagnosis.advice.trials import in_order_of_events, trial_options
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.simulation.session import Session

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import STILL_FAILS, FixOutcome
-from kschedctl.advice.search.proof import limited_by
-from kschedctl.causes.steps.fix_keys import joined_fixes, with_advice_fixes
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.question import STILL_FAILS, FixOutcome
+from kschedctl.diagnosis.advice.search.proof import limited_by
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes, with_advice_fixes
 from kschedctl.observer import Observer
 from kschedctl.operations.gate.scenario import ScenarioRun, report_of_runs
 from kschedctl.operations.shared.fixes.advice_results import AdviceResults

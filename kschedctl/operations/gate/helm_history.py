@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.errors import KschedError
-from kschedctl.findings.finding import Finding
 from kschedctl.operations.gate.scenario import OtherHistory, ScenarioRun, with_fix_doubts
 from kschedctl.operations.shared.alternatives import Effect
 from kschedctl.operations.shared.standing import Standing

@@ -12,15 +12,20 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.needs import is_amount
-from kschedctl.advice.question import FixOutcome
-from kschedctl.advice.trials import MAX_CYCLES
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, risk_of_reduction
-from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.causes.steps.suspect import SuspectField
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.replica_bounds import scale_target_key
+from kschedctl.control_plane.workloads.workload import pod_template
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.needs import is_amount
+from kschedctl.diagnosis.advice.question import FixOutcome
+from kschedctl.diagnosis.advice.trials import MAX_CYCLES
+from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, risk_of_reduction
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.causes.steps.suspect import SuspectField
 from kschedctl.objects.json_patch import value_at
 from kschedctl.objects.pod_requests import CPU, MEMORY, to_saturated_units
 from kschedctl.objects.quantity import parse_quantity
@@ -32,11 +37,6 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.bisection import last_passing, passing_between
 from kschedctl.whatif.scenarios.impact import Impact, WorkloadChange
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.replica_bounds import scale_target_key
-from kschedctl.workloads.workload import pod_template
 
 _MAX_FIELDS: Final = 4
 _MEBIBYTE: Final = 2**20

@@ -10,8 +10,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_pod_spec
-from kschedctl.findings.checks.handwritten import workloads_without_pods
+from kschedctl.control_plane.admission.defaults import default_pod_spec
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.findings.checks.handwritten import workloads_without_pods
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
@@ -24,8 +26,6 @@ from kschedctl.operations.simulate.api import simulate_without_report
 from kschedctl.reports.model import Caveat
 from kschedctl.simulation.handwritten import missing_pod_counts
 from kschedctl.whatif.evaluation.candidates import template_pod
-from kschedctl.workloads import WORKLOAD_TYPES, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def with_harmless_gaps_as_notes(baseline: Baseline, caveats: Sequence[Caveat]) -> list[Caveat]:

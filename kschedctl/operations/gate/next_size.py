@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.findings.checks.next_size import larger_replacements
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.errors import KschedError
-from kschedctl.findings.checks.next_size import larger_replacements
-from kschedctl.findings.finding import Finding
 from kschedctl.objects.phrases import lower_first
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline

@@ -7,6 +7,8 @@ from functools import cache
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.replica_sets import with_changed_template
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
@@ -19,8 +21,6 @@ from kschedctl.whatif.orders import DEFAULT_ORDERS, numbered_order, options_for_
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.replica_sets import with_changed_template
 
 
 class OldWaits:

@@ -7,10 +7,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.diagnosis.findings.checks.expectations import BASE_OUTDATED
+from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.wording import agreeing, titles_of
 from kschedctl.errors import KschedError
-from kschedctl.findings.checks.expectations import BASE_OUTDATED
-from kschedctl.findings.finding import Finding
-from kschedctl.findings.wording import agreeing, titles_of
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
@@ -20,7 +21,6 @@ from kschedctl.simulation.store import Store
 from kschedctl.whatif.base_revision import without_workloads
 from kschedctl.whatif.live_values import deleted_classes, find_drift, with_objects_of
 from kschedctl.whatif.scenarios.impact import Impact
-from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
 
 
 def outdated_base_findings(

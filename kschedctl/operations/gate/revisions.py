@@ -14,6 +14,7 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.errors import InputError, KschedError, Place, problems_of
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -26,7 +27,6 @@ from kschedctl.sources.paths import ResolvedPath, check_links_below, is_empty_di
 from kschedctl.sources.yaml import read_yaml, split_parts
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.scenario import Scenario
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _OpenStdin = Callable[[], BinaryIO | None]
 

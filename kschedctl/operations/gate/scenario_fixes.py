@@ -6,11 +6,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.advice.question import NO_BETTER, FailedSimulation, FixOutcome, TrialInputs
-from kschedctl.advice.sources.placement_steps import placement_steps
-from kschedctl.advice.trials import without_preemption
-from kschedctl.causes.base import named
-from kschedctl.findings.checks.replacements import replacement_findings
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.question import NO_BETTER, FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.diagnosis.advice.sources.placement_steps import placement_steps
+from kschedctl.diagnosis.advice.trials import without_preemption
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.checks.replacements import replacement_findings
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.evaluation import CheckedRelease, Evaluation, caveats_of_trial
 from kschedctl.operations.gate.failed_trials import MAX_TRIALS, FailedLosses, disruption_simulations
@@ -29,8 +31,6 @@ from kschedctl.whatif.scenarios.scenario import Scenario
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.stalled_rollouts import simulate_and_resume
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def scenario_advice(scenario: Scenario, baseline: Baseline, evaluation: Evaluation, losses: FailedLosses) -> Advice:

@@ -7,7 +7,8 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.operations.shared.orders import repeat_question, with_order_fix
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import Question
@@ -20,7 +21,6 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _USAGE_RULES = (ExpectationRule.HEADROOM, ExpectationRule.MAX_UTILIZATION)
 

@@ -8,6 +8,8 @@ from contextlib import suppress
 from functools import cache
 from typing import BinaryIO
 
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.json_patch import pointer
 from kschedctl.reports.gate.model import ChangeImpact, GateFinding, Margin, RepositorySource, ScenarioVerdict
@@ -17,8 +19,6 @@ from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.repository import Repository
 from kschedctl.sources.value_origins import value_origins
 from kschedctl.whatif.scenarios.scenario import Scenario
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import user_facing_key
 
 
 def repository_sources(

@@ -7,8 +7,9 @@ from typing import TypeAlias, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.next_size import larger_replacements
 from kschedctl.errors import KschedError
-from kschedctl.findings.checks.next_size import larger_replacements
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.shared.alternatives import Alternative
 from kschedctl.operations.shared.early_verdict import only_no
@@ -18,7 +19,6 @@ from kschedctl.operations.shared.standing import Standing
 from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.next_size import Growth, waiting_growth
 from kschedctl.whatif.simulate import applicable_changes, start_simulator
-from kschedctl.workloads import WorkloadKey
 
 R = TypeVar("R")
 Ask: TypeAlias = Callable[[PreparedSimulation, Observer], R]

@@ -8,8 +8,10 @@ from math import ceil
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.findings.subjects import NodeAutoscaling
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.subjects import NodeAutoscaling
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.observer import Observer
 from kschedctl.operations.shared.diagnosis.pool_losses import PoolLosses
@@ -17,7 +19,6 @@ from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.overview.build import loads_of
 from kschedctl.reports.plan.model import GrowthCoverage, NodePlan, PlannedPool, SizeLimit
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.changes.pool_nodes import zone_of
@@ -26,7 +27,6 @@ from kschedctl.whatif.growth.pools import PER_NODE_KINDS, MeasuredPool, grown_sh
 from kschedctl.whatif.growth.room import measure_room
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def with_pools(

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import FixOutcome
-from kschedctl.advice.search.proof import restated
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.findings.checks.right_sizing import RIGHT_SIZE_PLACEMENT
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix_admission import FixAdmission
+from kschedctl.diagnosis.advice.question import FixOutcome
+from kschedctl.diagnosis.advice.search.proof import restated
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
+from kschedctl.diagnosis.findings.checks.right_sizing import RIGHT_SIZE_PLACEMENT
 from kschedctl.objects.phrases import plural
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.model import Consolidation

@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.replicas import GROWN_SHARE
+from kschedctl.diagnosis.findings.checks.replicas import GROWN_SHARE
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.plan.model import NodePlan

@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.search_limits import DEFAULT_LIMITS
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -39,8 +41,6 @@ from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.preempt.build import build_preemption_report, invalid_pod_report
 from kschedctl.reports.preempt.model import Preemption
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod, evaluate_resize
 from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis, analyze_preemption
 

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from msgspec.structs import asdict, replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.operations.explain.present.replicas import ReplicaTrial
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.preempt.model import Preemptor, ReplicaPreemptions
 from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report
 from kschedctl.whatif.evaluation.preemption_cascade import victims_by_preemptor
-from kschedctl.workloads import WorkloadKey
 
 
 def with_pending_replicas(requests: Sequence[PodEvaluationRequest]) -> list[PodEvaluationRequest]:

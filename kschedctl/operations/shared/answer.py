@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import candidate_errors, fix_errors
-from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
+from kschedctl.diagnosis.advice.best_effort import candidate_errors, fix_errors
+from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.observer import Observer
 from kschedctl.operations.shared.early_verdict import announce_verdict
 from kschedctl.operations.shared.inputs.inspectors import add_causes, inspector
@@ -25,7 +26,6 @@ from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.orders import order_fixes, repeat_question
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.diagnostic.subject import Answer
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.cuts import OrderBudget
@@ -34,8 +34,8 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
-    from kschedctl.causes.base import BlockedWorkload
+    from kschedctl.diagnosis.advice.fix import Fix
+    from kschedctl.diagnosis.causes.base import BlockedWorkload
     from kschedctl.operations.shared.fixes.questions import Advice, Ask
     from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
 
@@ -228,7 +228,7 @@ class DiagnosedQuestion(Generic[ReportT]):
         self, prepared: PreparedSimulation, ask_again: Callable[[PreparedSimulation], DiagnosedReport]
     ) -> list[Fix]:
         """Return the fixes for the simulations with which the command itself finds no blocked workload."""
-        from kschedctl.advice.question import NO_BETTER, FixOutcome
+        from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
 
         asked: list[Sequence[Change]] = []
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.errors import KschedError
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.shared.at_rest import answer_at_rest, pruned_objects, with_doubts_about_fixes

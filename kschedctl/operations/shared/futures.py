@@ -9,14 +9,20 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.settings import LoadedCluster
-from kschedctl.findings.checks.cluster_input import missing_pod_findings
-from kschedctl.findings.checks.motion import assumed_finished, competing_motions, deciding_placement, scheduled_first
-from kschedctl.findings.finding import Finding
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.cluster_input import missing_pod_findings
+from kschedctl.diagnosis.findings.checks.motion import (
+    assumed_finished,
+    competing_motions,
+    deciding_placement,
+    scheduled_first,
+)
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.control_plane import is_untried
 from kschedctl.simulation.lingering_pods import Lingering
 from kschedctl.simulation.session import Session
@@ -28,7 +34,6 @@ from kschedctl.whatif.motion.first_attempts import BindFirst, FirstAttempts, unt
 from kschedctl.whatif.motion.under_way import Motion, MotionKind, find_motions
 from kschedctl.whatif.orders import ENOUGH_SLACK, numbered_order, slack_of
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 Guesses: TypeAlias = frozenset[Motion]
 """Those of the uncertain operations that are taken to finish."""

@@ -8,24 +8,24 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.objects.node_pools import is_in_cloud_pool
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import VerdictName
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.cuts import OrderBudget
 from kschedctl.whatif.orders import OrderComparison, Question, attempts, can_repeat, compare_orders
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    from kschedctl.diagnosis.advice.fix import Fix
     from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
     from kschedctl.whatif.risks.loss_judge import LossJudge
 
@@ -129,10 +129,10 @@ def order_fixes(
     """Report the fix with which a question passes in all orders, if one was found. It does not lift a blocker."""
     if repeated.changes is None:
         return []
-    from kschedctl.advice.definitions import Definitions
-    from kschedctl.advice.fix_admission import FixAdmission
-    from kschedctl.advice.question import FixOutcome
-    from kschedctl.advice.search.proof import limited_by
+    from kschedctl.diagnosis.advice.definitions import Definitions
+    from kschedctl.diagnosis.advice.fix_admission import FixAdmission
+    from kschedctl.diagnosis.advice.question import FixOutcome
+    from kschedctl.diagnosis.advice.search.proof import limited_by
     from kschedctl.reports.suggest.build import fix_report
 
     definitions = Definitions(

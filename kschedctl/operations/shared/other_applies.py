@@ -12,10 +12,15 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.apiserver.apply_method import ApplyMethods
-from kschedctl.causes.suspects.bisection import smallest_set
-from kschedctl.findings.checks.merges import doubt_about_merges, doubt_about_pruning
-from kschedctl.findings.finding import Finding
+from kschedctl.control_plane.apiserver.apply_method import ApplyMethods
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.merge.documents import REPLICAS
+from kschedctl.control_plane.workloads.release import Release
+from kschedctl.control_plane.workloads.replica_bounds import scale_target_key
+from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.diagnosis.causes.suspects.bisection import smallest_set
+from kschedctl.diagnosis.findings.checks.merges import doubt_about_merges, doubt_about_pruning
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.operations.shared.alternatives import Alternative
@@ -23,11 +28,6 @@ from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.operations.shared.standing import Standing
 from kschedctl.products.appliers import KUBECTL, PRUNING_MARKS
 from kschedctl.whatif.changes.merges import with_other_outcomes
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.merge.documents import REPLICAS
-from kschedctl.workloads.release import Release
-from kschedctl.workloads.replica_bounds import scale_target_key
-from kschedctl.workloads.workload import key_of
 
 
 class OtherApply(NamedTuple):

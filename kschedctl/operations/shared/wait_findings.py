@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from kschedctl.findings.finding import Finding
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.simulation.timing import LateWait
 
@@ -28,7 +28,7 @@ def wait_findings(
     """Return the findings about the late waits of a timed run. `problem` says why its answer is worse, if it is."""
     if not (waits or problem):
         return []
-    from kschedctl.findings.late_waits import late_wait, old_wait, slow_outcome  # few questions have any
+    from kschedctl.diagnosis.findings.late_waits import late_wait, old_wait, slow_outcome  # few questions have any
 
     ranked = sorted((wait for wait in waits if wait.node_count >= judge.min_node_count), key=_rank)
     new_waits = [wait for wait in ranked if not judge.is_old(wait)]

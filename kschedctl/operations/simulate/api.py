@@ -19,9 +19,12 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.findings.required_kinds import Effects
+from kschedctl.diagnosis.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -38,7 +41,6 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import simulation_report
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.whatif.orders import Question
@@ -46,8 +48,6 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.whatif.stalled_rollouts import simulate_and_resume, unfinished_workloads, with_resumed_rollouts
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):

@@ -7,11 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.placement import REPLICAS_END_TOGETHER
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
+from kschedctl.diagnosis.findings.checks.placement import REPLICAS_END_TOGETHER
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.pod_distribution import bound_pods
 from kschedctl.whatif.rollout_spread import (
     SpreadAfterRollout,
@@ -21,8 +23,6 @@ from kschedctl.whatif.rollout_spread import (
     violated_spreads,
 )
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _MAX_PODS_TO_RESIMULATE: Final = 500
 """A larger release is not simulated again to verify a fix for a few of its workloads."""
@@ -46,7 +46,7 @@ def together_caveats(
     """Yield a note for each install or update that leaves all replicas together, unless they already were."""
     if not (together := newly_together(result)):
         return
-    from kschedctl.causes.placement.wording import located_in  # few rollouts end that way
+    from kschedctl.diagnosis.causes.placement.wording import located_in  # few rollouts end that way
 
     steps = {}
     if cluster.options.fixes and result.rollouts and len(result.tasks) <= _MAX_PODS_TO_RESIMULATE:

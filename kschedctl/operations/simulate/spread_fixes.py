@@ -7,26 +7,26 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.advice.question import NO_BETTER, FixOutcome
-from kschedctl.causes.changes.rollouts import without_surge
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
+from kschedctl.diagnosis.causes.changes.rollouts import without_surge
+from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.json_patch import add_op
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.questions import definitions_of, fixes_among
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, with_patches
 from kschedctl.whatif.rollout_spread import can_count_per_revision
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _MAX_WORKLOADS: Final = 20
 """Each edit is checked against the whole release and all earlier edits, so their cost grows faster than the input."""

@@ -22,6 +22,7 @@ from typing import BinaryIO, Final, TypeVar, cast
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
@@ -46,7 +47,6 @@ from kschedctl.operations.sweep.trials import (
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
 from kschedctl.reports.sweep.build import sweep_report
 from kschedctl.reports.sweep.model import ExtenderCost, SweepMap, SweepReport, SweepTrial
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry

@@ -7,9 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.advice.question import FixOutcome
-from kschedctl.advice.search.proof import in_scenario, limited_by
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.question import FixOutcome
+from kschedctl.diagnosis.advice.search.proof import in_scenario, limited_by
 from kschedctl.observer import SILENT
 from kschedctl.operations.gate.baseline import Baseline
 from kschedctl.operations.gate.scenario import diagnose_scenario

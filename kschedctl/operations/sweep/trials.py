@@ -12,11 +12,17 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import TieBreak
+from kschedctl.control_plane.scheduler.extenders.client import ExtenderClient
+from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCall, ExtenderVerb, HttpReply, Transport
+from kschedctl.control_plane.scheduler.framework.configuration import Extender
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.findings.checks.cluster_input import OPTION_WITHOUT_EFFECT
+from kschedctl.diagnosis.findings.required_kinds import Effects
+from kschedctl.diagnosis.findings.subjects import CheckedScenario
 from kschedctl.errors import KschedError, problems_of
-from kschedctl.findings.checks.cluster_input import OPTION_WITHOUT_EFFECT
-from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT
@@ -35,11 +41,6 @@ from kschedctl.operations.simulate.api import (
 from kschedctl.reports.model import failure
 from kschedctl.reports.summaries import caveat_of
 from kschedctl.reports.sweep.model import SweepTrial
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import TieBreak
-from kschedctl.scheduler.extenders.client import ExtenderClient
-from kschedctl.scheduler.extenders.transport import ExtenderCall, ExtenderVerb, HttpReply, Transport
-from kschedctl.scheduler.framework.configuration import Extender
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scenarios.context import ScenarioInputs
@@ -47,7 +48,6 @@ from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.loss_orders import with_other_orders
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_FINDINGS: Final = 5
 _encode: Final = msgspec.json.Encoder(order="deterministic", enc_hook=repr).encode

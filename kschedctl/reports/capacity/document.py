@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.causes.reasons import main_reason
+from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity

@@ -7,16 +7,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
-from kschedctl.causes.naming import title
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.reasons import main_reason
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload, FixOrder, WaitChain, named
+from kschedctl.diagnosis.causes.naming import title
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.objects.phrases import as_clause
 from kschedctl.objects.selectors import companion_selectors
 from kschedctl.reports.cause.model import CauseFact, RootCause
 from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.workloads import WorkloadKey
 
 _CYCLE_STEPS: Final = {
     "PodAffinity": "Make the pod affinity of {} preferred, or start the other workload first",
@@ -47,7 +47,7 @@ def cause_report(cause: BlockCause) -> RootCause:
 
 def cause_of_reasons(reasons: Sequence[ReasonGroup]) -> RootCause | None:
     """Return the cause for a report that has only the reasons, such as one of an earlier release."""
-    from kschedctl.causes.symptoms.symptom import filter_rejection  # only a failure needs it
+    from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection  # only a failure needs it
 
     return cause_report(filter_rejection(reasons)) if reasons else None
 
@@ -81,7 +81,7 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
 
 def _lacks_resources(entry: BlockedWorkload) -> bool:
     """Return whether a workload would stay blocked next to any further pods. A device plugin adds its resource."""
-    from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
+    from kschedctl.diagnosis.causes.stages.base import StageCause  # Only a failure needs this import.
 
     if isinstance(entry.cause, StageCause) and entry.cause.reason.exceeds_quota:
         return True
@@ -97,7 +97,7 @@ def _joined(reason: str, evidence: Sequence[str]) -> str:
 
 
 def _cause_in_words(cause: BlockCause, workload: WorkloadKey, origins: Sequence[str] = ()) -> BlockedCause:
-    from kschedctl.causes.stages.base import StageCause  # Only a failure needs this import.
+    from kschedctl.diagnosis.causes.stages.base import StageCause  # Only a failure needs this import.
 
     reason = cause.text()
     evidence = cause.evidence()
@@ -140,7 +140,7 @@ def chain_report(chain: WaitChain) -> ChainRoot:
     )
     if not chain.is_cycle:
         return root
-    from kschedctl.causes.steps.candidate import as_proposals  # Only a failure needs this import.
+    from kschedctl.diagnosis.causes.steps.candidate import as_proposals  # Only a failure needs this import.
 
     code = next(link.code for link in chain.links if link.workload == chain.root.workload)
     name = f"{chain.root.workload.namespace}/{chain.root.workload.name}"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from kschedctl.autoscaling.results import NewNode
+from kschedctl.control_plane.autoscaling.results import NewNode
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.reports.check.model import NeededScaleUp, PoolReserve, SkippedWork
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.simulate.model import Load
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.pool_headroom import pool_usages

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from textwrap import shorten
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.phrases import format_names, join_with_or, nodes_phrase, plural
 from kschedctl.objects.units import format_sum, format_sums
@@ -15,7 +16,6 @@ from kschedctl.reports.check.model import CapacityShortage, Check, PoolReserve, 
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Prominence
+from kschedctl.diagnosis.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause_settings import with_evidence

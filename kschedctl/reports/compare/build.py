@@ -9,19 +9,19 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.compare.model import Balance, InvalidWorkload, MovedPod, Side, SideBySide, WhyThere
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ABSENT: Final = "Absent"
 

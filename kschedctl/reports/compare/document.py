@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.phrases import (
     change_phrase,
 )
@@ -19,8 +21,6 @@ from kschedctl.reports.layout.node_names import NamedNode
 from kschedctl.reports.layout.placeholders import node_placeholder
 from kschedctl.reports.layout.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.wording.header import already_pending_facts
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _MAX_PLUGINS: Final = 3
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
 from kschedctl.objects.phrases import as_sentence, count_of_total, format_names, plural
 from kschedctl.reports.blocked import merged_entries, named_workload, short_title
 from kschedctl.reports.compare.build import ABSENT
@@ -15,7 +16,6 @@ from kschedctl.reports.compare.model import MovedPod, SideBySide
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, predicted_state
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.simulate.stored import stored_entry
-from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _SINGULAR_PHRASES: Final = {
     "can no longer be scheduled": "can no longer be scheduled",

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies
 from kschedctl.errors import ConfigurationError
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.model import API_VERSION
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies
 
 
 class ConfigurationVerdict(ReportObject, frozen=True, kw_only=True):

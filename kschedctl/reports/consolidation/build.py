@@ -9,7 +9,9 @@ from itertools import accumulate
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.scheduler.cache.node_table import node_allocatable
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
 from kschedctl.reports.drain.scale_down import ScaleDownReport
@@ -23,8 +25,6 @@ from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.reports.wording.lower_bound import round_lower_bound
-from kschedctl.scheduler.cache.node_table import node_allocatable
-from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization, is_tainted_control_plane
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.right_sizing import RemarkReason
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
@@ -25,7 +26,6 @@ from kschedctl.reports.model import (
 from kschedctl.reports.plan.safety import GROWN_SHARE_DOC, SAFE_PLAN_DOC, PlanSafety
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
-from kschedctl.workloads.right_sizing import RemarkReason
 
 HoldName = Literal[
     "asked",

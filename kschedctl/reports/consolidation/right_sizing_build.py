@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
-from kschedctl.admission.defaults import default_pod_spec
-from kschedctl.causes.base import named
+from kschedctl.control_plane.admission.defaults import default_pod_spec
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_clause, as_sentence, plural
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import short_title, title_of
@@ -21,7 +22,6 @@ from kschedctl.reports.layout.node_names import LocatedNode
 from kschedctl.reports.layout.table import CellKind, Column, NodeNames, Row, Table, TableBuilder, TonedCell
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_DIFFERENCES: Final = 2
 _MAX_NODE_NAMES: Final = 2

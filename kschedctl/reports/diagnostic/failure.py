@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import Trait, has_trait
+from kschedctl.diagnosis.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import as_clause, lower_first, plural
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.blocked import named_workload

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.findings.finding import Prominence
-from kschedctl.findings.registry import all_checks, further_options_of
+from kschedctl.diagnosis.findings.finding import Prominence
+from kschedctl.diagnosis.findings.registry import all_checks, further_options_of
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.layout.diagnostic import NextStep, Statement
 from kschedctl.reports.model import BlockedCause, Caveat, SimulatedAnswer

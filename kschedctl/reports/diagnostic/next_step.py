@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import Approach, FixKind, Trait, has_trait, step_label
+from kschedctl.diagnosis.causes.steps.kinds import Approach, FixKind, Trait, has_trait, step_label
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.command_target import with_context
 from kschedctl.reports.diagnostic.subject import short_name

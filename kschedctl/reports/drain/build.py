@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
-from kschedctl.causes.stages.evictions import PdbBlocks, blocked_evictions, pdb_causes
-from kschedctl.findings.checks.jobs import JOB_FAILS
+from kschedctl.diagnosis.causes.filter_wording import SEVERAL_BUDGETS
+from kschedctl.diagnosis.causes.stages.evictions import PdbBlocks, blocked_evictions, pdb_causes
+from kschedctl.diagnosis.findings.checks.jobs import JOB_FAILS
 from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.reports.drain.model import DeniedRequest, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
 from kschedctl.reports.explain.build import ReportHeader

@@ -6,7 +6,8 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.phrases import format_names
 from kschedctl.reports.blocked import short_title
@@ -14,7 +15,6 @@ from kschedctl.reports.diagnostic.next_step import step_of_fix
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport
 from kschedctl.reports.layout.diagnostic import NextStep, StepAction
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.workloads.workload import WorkloadKey
 
 _ANTI_AFFINITY: Final = "spec.affinity.podAntiAffinity"
 _MAX_COMMANDS: Final = 3

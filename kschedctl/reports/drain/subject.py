@@ -7,8 +7,9 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.fix_keys import distinct_fixes
-from kschedctl.causes.steps.kinds import FixKind, step_label
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.diagnosis.causes.steps.fix_keys import distinct_fixes
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, step_label
 from kschedctl.objects.loss import at_the_cost_of, loss_sentences
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.blocked import named_workload, short_title, without_step
@@ -26,7 +27,6 @@ from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
 from kschedctl.reports.simulate.sentences import preemption_warnings
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 
 def drain_answer(report: Drain) -> Answer:

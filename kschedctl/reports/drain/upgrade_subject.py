@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.diagnostic.subject import ScreenSubject, blocked_drain_state, predicted_state

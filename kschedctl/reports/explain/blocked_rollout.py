@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kschedctl.causes.base import BlockCause
-from kschedctl.causes.changes.rollouts import OldPods
+from kschedctl.diagnosis.causes.base import BlockCause
+from kschedctl.diagnosis.causes.changes.rollouts import OldPods
 from kschedctl.reports.explain.model import Predecessors
 
 

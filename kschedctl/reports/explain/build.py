@@ -7,9 +7,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.causes.base import BlockCause
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import TieBreak
+from kschedctl.diagnosis.causes.base import BlockCause
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.cause.build import cause_report
@@ -38,8 +40,6 @@ from kschedctl.reports.explain.resource_consumers import device_consumers, resou
 from kschedctl.reports.explain.resource_shortage import resource_shortages
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.simulation.tracked_pod import decision_reason
 
 _MAX_NODES_WITH_CONSUMERS: Final = 8
@@ -96,7 +96,7 @@ class ReportHeader(Struct, frozen=True):
 
 
 def _symptom(decision: Decision, reasons: list[ReasonGroup], pod: PodSummary) -> BlockCause:
-    from kschedctl.causes.diagnosis.diagnose import find_symptom, trace_origins  # only a failure needs it
+    from kschedctl.diagnosis.causes.diagnosis.diagnose import find_symptom, trace_origins  # only a failure needs it
 
     origins = trace_origins(reasons, decision.pod.pod, decision.cluster.objects)
     if pod.exists and not (pod.workload or pod.statuses or pod.equal_pods):  # the question names this one pod

@@ -8,6 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
@@ -28,8 +30,6 @@ from kschedctl.reports.layout.charts import (
     StackedBars,
 )
 from kschedctl.reports.layout.tone import Tone
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _MAX_SCORED_NODES: Final = 12
 _MAX_DOMAINS: Final = 40

@@ -9,6 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.diagnostic.build import with_diagnostic, without_steps
 from kschedctl.reports.diagnostic.subject import short_name
@@ -55,9 +58,6 @@ from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figure
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import other_replicas_blocks
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _WITHOUT_GROUP: Final = ("pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated")
 _NODES_ON_ONE_SCREEN: Final = 6

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.reports.explain.model import Event
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 
 NOTE_LIMIT: Final = 1024
 _TRUNCATION_SUFFIX: Final = " ..."

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload, Remark
-from kschedctl.causes.stages.gangs import GroupBlocks
+from kschedctl.diagnosis.causes.base import BlockedWorkload, Remark
+from kschedctl.diagnosis.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.explain.pod_group_report import GroupReport

@@ -6,6 +6,9 @@ from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from typing import Final
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod_requests import is_extended_resource, to_resource_units
@@ -13,9 +16,6 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.explain.implicit_scoring import implicit_scoring_notes
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
-from kschedctl.scheduler.volumes.claims import claim_uses
 
 _MAX_NAMES: Final = 3
 _MIN_SIMILARITY: Final = 0.8

@@ -8,25 +8,25 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.selectors import parse_node_selector
-from kschedctl.objects.units import format_resource_amount
-from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.configuration import PodTopologySpreadArgs
-from kschedctl.scheduler.framework.configuration.plugin_args import (
+from kschedctl.control_plane.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.configuration import PodTopologySpreadArgs
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import (
     LEAST_ALLOCATED,
     MOST_ALLOCATED,
     SYSTEM_DEFAULTING,
     NodeAffinityArgs,
     NodeResourcesFitArgs,
 )
-from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE, ScoreColumn
-from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
-from kschedctl.scheduler.plugins.image_locality import ImageLocality, normalized_image_name
-from kschedctl.scheduler.plugins.node_affinity import NodeAffinity
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
-from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.control_plane.scheduler.framework.scoring import MAX_NODE_SCORE, ScoreColumn
+from kschedctl.control_plane.scheduler.plugins.explanations.node_labels import format_node_selector_terms
+from kschedctl.control_plane.scheduler.plugins.image_locality import ImageLocality, normalized_image_name
+from kschedctl.control_plane.scheduler.plugins.node_affinity import NodeAffinity
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.control_plane.scheduler.plugins.pod_topology_spread import PodTopologySpread
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.selectors import parse_node_selector
+from kschedctl.objects.units import format_resource_amount
 
 _MAX_NAMES: Final = 3
 _DEFAULTED_RESOURCES: Final = [CPU, MEMORY]

@@ -8,8 +8,10 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.answer_summary import AnswerSummary
@@ -42,8 +44,6 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
 from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
-from kschedctl.scheduler.framework.rejection_cause import Cause
-from kschedctl.workloads import WorkloadKey
 
 OutcomeName = Literal[
     "Scheduled",

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.layout.document import Block, FactList, Section, TextLines
@@ -12,9 +15,6 @@ from kschedctl.reports.layout.paragraphs import edit_lines, step_paragraphs
 from kschedctl.reports.layout.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.stored import workload_fixes
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
 class PluginPoints(ReportObject, frozen=True, kw_only=True):

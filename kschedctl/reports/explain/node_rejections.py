@@ -8,14 +8,14 @@ from collections.abc import Hashable, Mapping, Sequence
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints, group_by_values
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
+from kschedctl.control_plane.scheduler.framework.status import Detail, Status
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeVerdict
 from kschedctl.reports.model import rejection_code
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.cache.arrays import Ints, group_by_values
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.framework.rejection_cause import Cause
-from kschedctl.scheduler.framework.status import Detail, Status
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _Details = Mapping[str, Mapping[int, tuple[Detail, ...]]]
 """Details by plugin and row. Equal details are the same object."""

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.diagnostic.findings import untested_step

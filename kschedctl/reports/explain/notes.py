@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
@@ -12,7 +13,6 @@ from kschedctl.reports.explain.resource_shortage import shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.layout.document import EVENT_LABEL, RECORDED_LABEL, labeled_lines
 from kschedctl.reports.wording.sentences import join_names, pod_notes
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_CONTEXT_NOTES: Final = 2
 _MAX_NODE_NAMES: Final = 20

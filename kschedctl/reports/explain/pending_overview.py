@@ -8,6 +8,8 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.unknown_nodes import fail_if_unknown_node
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject
 from kschedctl.reports.explain.model import OutcomeName
@@ -18,8 +20,6 @@ from kschedctl.reports.layout.table import CellKind, Column, Row, Table
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.wording.sentences import together_block
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
 
 _Outcome = OutcomeName | Literal["Preempts"]
 

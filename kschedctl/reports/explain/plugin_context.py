@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
+from kschedctl.control_plane.scheduler.framework.status import Background
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.scheduler.framework.status import Background
 
 
 class BackgroundReport(ReportObject, frozen=True, kw_only=True):

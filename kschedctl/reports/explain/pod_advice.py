@@ -6,13 +6,13 @@ from math import inf
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.objects.units import amount_phrase
 from kschedctl.reports.explain.model import Explanation, Holder
 from kschedctl.reports.explain.pod_group_sentences import group_title
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix
 from kschedctl.reports.model import Blocked
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
 def with_pod_advice(report: Explanation) -> Explanation:

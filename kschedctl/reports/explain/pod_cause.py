@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.stages.base import StageCause
+from kschedctl.diagnosis.causes.base import BlockedWorkload
+from kschedctl.diagnosis.causes.stages.base import StageCause
 from kschedctl.objects.wording import Wording
 from kschedctl.reports.explain.group_cause import as_group_member
 from kschedctl.reports.explain.model import Explanation

@@ -11,14 +11,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.steps.suspect import REQUIRED
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.steps.suspect import REQUIRED
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.sources.line_map import FieldPath
 
 _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.preemption.result import Candidate, PreemptionResult
 from kschedctl.reports.explain.model import PreemptionCandidate, PreemptionFailure, PreemptionReport, SparedPod, Victim
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import rejection_code
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.preemption.result import Candidate, PreemptionResult
 
 
 def preemption_report(decision: Decision) -> PreemptionReport | None:
@@ -65,7 +65,7 @@ def _victim_reports(candidate: Candidate, decision: Decision) -> list[Victim]:
 
 def _pdb_protected_pods(preemption: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
     """Yield PDB-protected pods that rank below a victim, starting on the nominated node."""
-    from kschedctl.scheduler.preemption.pdb_index import PdbIndex
+    from kschedctl.control_plane.scheduler.preemption.pdb_index import PdbIndex
 
     nominated = None if preemption.nominated is None else preemption.candidates.get(preemption.nominated)
     if nominated is None or not nominated.victims or nominated.num_pdb_violations:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.findings import ranked_doubts, untested_step
 from kschedctl.reports.diagnostic.next_step import step_of_fix

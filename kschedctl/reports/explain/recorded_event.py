@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.recorded_message import ParsedMessage, parse_message
 from kschedctl.reports.explain.events import NOTE_LIMIT
 from kschedctl.reports.explain.model import EventComparison, ReasonDifference
-from kschedctl.scheduler.framework.recorded_message import ParsedMessage, parse_message
 
 _TRUNCATION_SUFFIX: Final = " ..."
 

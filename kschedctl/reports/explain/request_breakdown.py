@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.resources.request_parts import (
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.diagnosis.causes.resources.request_parts import (
     contributing_containers,
     quantity_text,
     request_parts,
@@ -15,7 +16,6 @@ from kschedctl.causes.resources.request_parts import (
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.explain.model import NodeReport
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FIT_PLUGIN: Final = NodeResourcesFit.spec.name
 

@@ -7,7 +7,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.resources.request_parts import request_parts_text
+from kschedctl.control_plane.scheduler.cache.affinity_terms import parse_affinity_terms
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import parse_start_time
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.volumes.attachments import AttachmentError, attachable_volumes, may_attach
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.csi_migration import COUNTED_PLUGINS
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.diagnosis.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.phrases import format_devices, plural
@@ -18,16 +27,7 @@ from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
 from kschedctl.reports.explain.rejection_reasons import excludes_node, group_by_failures
 from kschedctl.reports.wording.sentences import format_duration, join_names
-from kschedctl.scheduler.cache.affinity_terms import parse_affinity_terms
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import parse_start_time
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes, may_attach
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
 from kschedctl.whatif.own_nodes import is_in_service, node_demands
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _CONSUMABLE_CAUSES: Final = (CauseCode.INSUFFICIENT_RESOURCE, CauseCode.VOLUME_ATTACH_LIMIT)
 _MAX_SHOWN: Final = 2

@@ -7,6 +7,9 @@ from typing import Final
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.units import (
     format_request,
@@ -15,9 +18,6 @@ from kschedctl.objects.units import (
 )
 from kschedctl.reports.explain.model import NodeReport, Room, RoomVerdict
 from kschedctl.reports.explain.rejection_reasons import group_by_failures
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 _FIT_PLUGIN: Final = NodeResourcesFit.spec.name
 

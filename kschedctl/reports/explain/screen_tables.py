@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.registry import Registry
 from kschedctl.reports.blocked_facts import RejectingNodes
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, NodeReport
@@ -26,7 +27,6 @@ from kschedctl.reports.layout.output_media import (
 )
 from kschedctl.reports.layout.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.wording.sentences import equivalent_pod_rows
-from kschedctl.scheduler.framework.registry import Registry
 
 _SCORE_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 5, OutputMedium.MARKDOWN: 10})
 

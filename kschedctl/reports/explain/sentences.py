@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.subjects import NO_NODES
+from kschedctl.control_plane.scheduler.plugins.affinity_counts import REASON_AFFINITY
+from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
+from kschedctl.diagnosis.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import as_sentence, nodes_phrase, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, FaultReport, NodeReport, PreemptionReport, Victim
@@ -22,8 +24,6 @@ from kschedctl.reports.wording.sentences import (
     join_names,
     never_preempts_text,
 )
-from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
-from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 _MAX_VICTIMS: Final = 2
 

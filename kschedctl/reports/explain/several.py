@@ -8,8 +8,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.causes.steps.fix_keys import joined_fixes
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import count_of_total, format_names, plural
 from kschedctl.objects.report_object import NamedObject
@@ -56,7 +57,6 @@ from kschedctl.reports.model import WorkloadProgress
 from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import schedulable_count_text, together_block
-from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _MAX_OTHER_RESULTS: Final = 3
 
@@ -107,7 +107,7 @@ def _total_text(reports: Sequence[Explanation]) -> str:
 
 def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Explanation:
     """Limit the fixes of a report that stands for others, unless one more replica fits with them too."""
-    from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
+    from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
     others = [report for report in reports if report is not root and report.verdict == "no" and report.searched]
     fixes = [
@@ -194,7 +194,7 @@ def _with_unpatched(fixes: Sequence[FixReport], reports: Sequence[Explanation]) 
     unpatched = [fix for report in reports for fix in report.pod_fixes if fix.helps and not fix.changes]
     if not unpatched or any(fix.is_complete for fix in fixes):
         return fixes
-    from kschedctl.advice.search.proof import beside_other_failures  # only failures need it
+    from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # only failures need it
 
     return joined_fixes(fixes, (beside_other_failures(fix, fix.proof) for fix in unpatched))
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.diagnostic.subject import ScreenSubject, predicted_state, short_name

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.findings.finding import Prominence
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.findings.finding import Prominence
 from kschedctl.objects.phrases import as_sentence, lower_first
 from kschedctl.reports.diagnostic.subject import Answer, ScreenSubject, short_name
 from kschedctl.reports.explain import sentences

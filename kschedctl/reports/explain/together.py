@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.phrases import count_of_total, format_names
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked_by import workload_of_pod

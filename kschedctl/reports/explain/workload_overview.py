@@ -8,6 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_clause, plural
 from kschedctl.objects.report_object import NamedObject
@@ -22,7 +23,6 @@ from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.recency import Staleness
 from kschedctl.reports.wording.follow_up import follow_up_command, object_words
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 FixFinder = Callable[[Collection[NamedObject]], Sequence[FixReport]]
 """Returns the fixes for some workloads, or for the whole question if it is given none."""

@@ -7,10 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload, named
-from kschedctl.causes.chain.blocked_cluster import BlockedCluster
-from kschedctl.causes.rejection import FilterRejection
-from kschedctl.causes.stages.gangs import GroupBlocks
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready, unready_since
+from kschedctl.diagnosis.causes.base import BlockedWorkload, named
+from kschedctl.diagnosis.causes.chain.blocked_cluster import BlockedCluster
+from kschedctl.diagnosis.causes.rejection import FilterRejection
+from kschedctl.diagnosis.causes.stages.gangs import GroupBlocks
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -33,14 +36,11 @@ from kschedctl.reports.facts.nodes import rejecting_nodes
 from kschedctl.reports.facts.pods import pods_by_state, pods_in_same_spread, revision_differences, zones_of
 from kschedctl.reports.facts.records import quoted_records
 from kschedctl.reports.model import Blocked
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.controllers.node_drainer import DrainAction, PodOnDrainedNode
 from kschedctl.simulation.records import MAX_AGE, Records
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.own_pools import compare_template
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready, unready_since
 
 _STATE_BEFORE: Final[dict[str, LaunchState]] = {
     "Launched": "not launched",

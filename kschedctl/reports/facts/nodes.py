@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from kschedctl.causes.reasons import ReasonGroup, narrow, rejected_nodes
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.diagnosis.causes.reasons import ReasonGroup, narrow, rejected_nodes
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject
@@ -15,7 +16,6 @@ from kschedctl.reports.layout.document import MAX_NAMED_NODES, FilterTable, Node
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import WorkloadSummary
 from kschedctl.reports.wording.short_reasons import is_daemon_set_pin, short_text
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.own_nodes import marks_foreign_node
 
 _MAX_TAINTS: Final = 4

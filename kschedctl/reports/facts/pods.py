@@ -5,8 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.causes.base import named
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.scheduler.plugins.explanations.node_labels import format_node_selector_terms
+from kschedctl.control_plane.workloads import Workload, WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready, revision_of
+from kschedctl.control_plane.workloads.revisions import outdated_pods
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.grouping import group_pairs
@@ -18,11 +22,7 @@ from kschedctl.objects.taint_roles import is_status_taint
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.reports.blocked_facts import PodsInState, RevisionDifference
 from kschedctl.reports.layout.node_names import natural_key
-from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import Workload, WorkloadKey
-from kschedctl.workloads.readiness import is_ready, revision_of
-from kschedctl.workloads.revisions import outdated_pods
 
 _MAX_NAMES: Final = 50
 """Each stuck pod of a workload may have its own report, which repeats these names."""

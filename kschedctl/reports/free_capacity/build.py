@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.reports.free_capacity.model import NodeRoom
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.largest_pods import largest_pods
 from kschedctl.whatif.changes.utilization import RACK_KEYS, ZONE_KEYS, Utilization, unschedulable_reason
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.diagnosis.causes.reasons import ReasonGroup
 
 
 def eligible_nodes(reasons: Sequence[ReasonGroup]) -> set[str]:

@@ -8,12 +8,12 @@ from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.free_capacity.stranded import nearly_full_nodes, stranded_capacity
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.pod_sizes import PodSize, common_bound_pod_sizes, most_common_sizes
 from kschedctl.whatif.changes.utilization import PODS

@@ -9,10 +9,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.fix import Fix
-from kschedctl.causes.base import named
-from kschedctl.causes.reasons import main_reason
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
@@ -46,15 +49,12 @@ from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.wording.next_steps import failure_command
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, LimitedPoolUsage, Violation
 from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange
 from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
 from kschedctl.whatif.scenarios.scenario import Scenario
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
     ("survives", "nodes"): (HOSTNAME,),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from kschedctl.diagnosis.findings.checks.manifests import DOCUMENT_INVALID
 from kschedctl.errors import KschedError
-from kschedctl.findings.checks.manifests import DOCUMENT_INVALID
 from kschedctl.reports.masking import without_values
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of

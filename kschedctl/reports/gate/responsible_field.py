@@ -7,21 +7,21 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.causes.reasons import main_reason
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_spec_fields import responsible_spec_field
 from kschedctl.reports.simulate.build import group_cause
 from kschedctl.reports.simulate.pending_inspection import Inspection
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.embedded_template import embedded_template_path, written_pod_field
 from kschedctl.sources.line_map import FieldPath
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.pod_template import template_path
 
 _PATH_SEGMENT: Final = re.compile(r"\.(\w+)|\[(\d+)\]")
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.fix_keys import joined_fixes
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.diagnosis.causes.steps.fix_keys import joined_fixes
+from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.diagnostic.findings import finding_statement
@@ -142,7 +142,7 @@ def _fixes(report: Gate) -> list[FixReport]:
         if scenario.simulation is not None:
             own_fixes = with_workload_fixes(scenario.fixes_for_question, scenario.simulation)
             if report.failed[1:]:
-                from kschedctl.advice.search.proof import beside_other_failures  # slow to import
+                from kschedctl.diagnosis.advice.search.proof import beside_other_failures  # slow to import
 
                 own_fixes = [beside_other_failures(fix, fix.proof) for fix in own_fixes]
             fixes = joined_fixes(fixes, own_fixes)

@@ -7,11 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.kueue.diagnosis import describe_problem, owner_key, quota_holders, recorded_status
-from kschedctl.kueue.manager import QueueManager
-from kschedctl.kueue.waiting import FlavorProblem, Shortage
-from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.control_plane.kueue.diagnosis import describe_problem, owner_key, quota_holders, recorded_status
+from kschedctl.control_plane.kueue.manager import QueueManager
+from kschedctl.control_plane.kueue.waiting import FlavorProblem, Shortage
+from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.reports.kueue.model import (
     FlavorShortage,
     KueueDecision,
@@ -21,7 +22,6 @@ from kschedctl.reports.kueue.model import (
     cause_title,
 )
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.workloads import WorkloadKey
 
 _MAX_USERS: Final = 20
 

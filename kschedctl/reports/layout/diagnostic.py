@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import Approach
+from kschedctl.diagnosis.causes.steps.kinds import Approach
 from kschedctl.reports.layout.table import Table
 
 

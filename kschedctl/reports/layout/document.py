@@ -24,8 +24,8 @@ from kschedctl.reports.layout.table import Table
 from kschedctl.reports.layout.tone import Tone
 
 if TYPE_CHECKING:
+    from kschedctl.control_plane.scheduler.framework.registry import Registry
     from kschedctl.reports.layout.charts import Chart
-    from kschedctl.scheduler.framework.registry import Registry
 
 MAX_NAMED_NODES: Final = 12
 """Up to this many nodes, a screen about one pod names them all."""

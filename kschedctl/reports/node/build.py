@@ -6,8 +6,11 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.causes.nodes.node_state import node_fault
+from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.nodes.node_state import node_fault
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import is_extended_resource, to_saturated_units
@@ -22,13 +25,10 @@ from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.model import Caveat, ClusterSummary, failure
 from kschedctl.reports.node.model import ListedNode, NodeExplanation, NodeStateName, WorkloadOnNode
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.records import Records
 from kschedctl.simulation.young_symptoms import is_starting
 from kschedctl.whatif.down_nodes import shared_outage
-from kschedctl.workloads.workload import key_of
 
 
 def node_explanation(

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
 
-from kschedctl.causes.base import BlockedWorkload, named
-from kschedctl.causes.rejection import FilterRejection
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload, named
+from kschedctl.diagnosis.causes.rejection import FilterRejection
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.usage import SAMPLED_RESOURCES, sample_timestamp
 from kschedctl.reports.cause.build import blocked_report, cause_report
@@ -25,7 +27,6 @@ from kschedctl.reports.overview.model import (
     WorkloadTrend,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.growth.limits import autoscaler_limit
@@ -43,7 +44,6 @@ from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
 from kschedctl.whatif.growth.usable_nodes import CrowdedNode
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.usage import estimated_usage, sample_of
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:

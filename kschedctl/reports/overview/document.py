@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.objects.phrases import (
     change_phrase,
     plural,
@@ -49,7 +50,6 @@ from kschedctl.reports.overview.pool_wording import (
 )
 from kschedctl.reports.overview.subject import overview_answer, overview_subject
 from kschedctl.reports.wording.header import already_pending_facts, header_line
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.whatif.changes.utilization import PODS
 
 _PoolChange = tuple[PoolTrend, WorkloadTrend]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.objects.phrases import as_sentence, lower_first, plural
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.overview.model import (
@@ -16,7 +17,6 @@ from kschedctl.reports.overview.pool_wording import (
     pool_title,
 )
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.whatif.growth.pools import MIN_GROWING_SHARE, share_text
 
 

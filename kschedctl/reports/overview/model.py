@@ -7,6 +7,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import field
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.check.model import workload_title
@@ -14,7 +15,6 @@ from kschedctl.reports.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.wording.set_aside import SET_ASIDE_DOC, SetAside
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 from kschedctl.whatif.growth.limits import AutoscalerLimit
 from kschedctl.whatif.growth.pools import HIGH_SHARE
 

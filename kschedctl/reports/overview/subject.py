@@ -8,8 +8,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.growth import GROWTH_COVERS_LITTLE
-from kschedctl.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
+from kschedctl.diagnosis.findings.checks.growth import GROWTH_COVERS_LITTLE
+from kschedctl.diagnosis.findings.checks.node_autoscalers import SCALE_UP_UNKNOWN
 from kschedctl.objects.phrases import as_sentence, format_names, lower_first, plural
 from kschedctl.reports.blocked import without_step
 from kschedctl.reports.diagnostic.findings import untested_step
@@ -41,7 +42,6 @@ from kschedctl.reports.overview.pool_wording import (
 )
 from kschedctl.reports.wording.follow_up import follow_up_command
 from kschedctl.reports.wording.set_aside import set_aside_sentences
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
 
 _QUESTION: Final = "how much more fits"
 _PLANNED_GROWTH: Final = 20

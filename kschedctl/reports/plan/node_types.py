@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.causes.reasons import main_reason
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
+from kschedctl.diagnosis.causes.reasons import main_reason
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.simulate.model import PendingGroup
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.whatif.own_nodes import SELECTING_CAUSES
 
 _NODE_PROPERTIES: Final = (

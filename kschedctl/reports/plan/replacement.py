@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.steps.kinds import step_label
+from kschedctl.diagnosis.causes.steps.kinds import step_label
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import as_sentence, format_names, plural
 from kschedctl.reports.diagnostic.subject import VERSION_DOUBTS, Answer, OverviewForm, ScreenSubject

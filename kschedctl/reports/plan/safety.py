@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
-from kschedctl.causes.base import named
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.diagnostic.subject import short_name
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.workloads import WorkloadKey
 
 SAFE_PLAN_DOC: Final = doc(
     "The report of --survive today: the cheapest plan with which no node loss does more harm than today. "

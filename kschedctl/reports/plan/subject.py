@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import key_of_named
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.blocked import without_step
@@ -41,7 +42,6 @@ from kschedctl.reports.wording.next_steps import failure_step
 from kschedctl.reports.wording.prices import format_price
 from kschedctl.reports.wording.sentences import join_names
 from kschedctl.reports.wording.set_aside import SetAside
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.whatif.changes.growth import NOTHING_GROWS
 
 _MAX_PURCHASES_IN_STEP: Final = 3

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.events import scheduler_event
@@ -14,7 +15,6 @@ from kschedctl.reports.preempt.candidates import candidate_nodes
 from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.non_candidates import group_non_candidates
 from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report, victim_report
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.tracked_pod import decision_reason
 from kschedctl.whatif.evaluation.preemption import PreemptionAnalysis
 from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade

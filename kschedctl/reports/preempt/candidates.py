@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodTable
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.preemption.result import Candidate
 from kschedctl.reports.preempt.model import CandidateNode, Loss
-from kschedctl.scheduler.cache.pod_table import PodTable
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.preemption.result import Candidate
 
 
 def candidate_nodes(decision: Decision) -> list[CandidateNode]:

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.preemption.pick_node import CRITERIA
 from kschedctl.reports.diagnostic.build import with_diagnostic
 from kschedctl.reports.explain.pod_group_document import group_block, members_table
 from kschedctl.reports.explain.pod_group_report import GroupReport
@@ -36,7 +37,6 @@ from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject, w
 from kschedctl.reports.scale_up.document import scale_up_blocks, scale_up_figures
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import equivalent_pod_rows, other_replicas_blocks
-from kschedctl.scheduler.preemption.pick_node import CRITERIA
 
 _WIDE_WIDTH: Final = 160
 _SUM_CRITERION: Final = CRITERIA[2].name

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.answer_summary import AnswerSummary
 from kschedctl.reports.blocked import DiagnosedReport
@@ -27,7 +28,6 @@ from kschedctl.reports.model import (
     SchedulerSummary,
     SimulatedAnswer,
 )
-from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[
     "Scheduled", "Preempts", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
+from kschedctl.control_plane.scheduler.framework.status import Detail
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.model import FailureDetail
 from kschedctl.reports.explain.node_rejections import failure_detail
@@ -13,8 +15,6 @@ from kschedctl.reports.explain.rejection_reasons import range_text, shortage_tex
 from kschedctl.reports.layout.node_names import natural_key
 from kschedctl.reports.model import rejection_code
 from kschedctl.reports.preempt.model import NoCandidates
-from kschedctl.scheduler.framework.rejection_cause import Cause
-from kschedctl.scheduler.framework.status import Detail
 from kschedctl.whatif.evaluation.preemption import NonCandidateNode, NonCandidateReason
 
 

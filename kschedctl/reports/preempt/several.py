@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import count_of_total, plural
 from kschedctl.reports.blocked_by import workload_of_pod
@@ -38,7 +39,6 @@ from kschedctl.reports.preempt.sentences import lasting_losses
 from kschedctl.reports.preempt.subject import preempt_answer, preempt_subject
 from kschedctl.reports.wording.header import header_line
 from kschedctl.reports.wording.sentences import join_names, schedulable_count_text, together_block
-from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
 def preemption_summary(

@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 from kschedctl.objects.phrases import as_sentence, format_names
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.diagnostic.findings import untested_step
@@ -20,7 +21,6 @@ from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Preemption, ReplicaPreemptions, walk_victims
 from kschedctl.reports.scale_up.document import with_new_nodes_subject
 from kschedctl.reports.wording.sentences import never_preempts_text
-from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
 
 def preempt_subject(report: Preemption) -> ScreenSubject:

@@ -8,16 +8,16 @@ from functools import cached_property
 
 import numpy as np
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time, start_times
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.ownership import Ownership
+from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.reports.preempt.model import BudgetCharge, Displaced, EvictedPod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time, start_times
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.evaluation.preemption import PdbCharge
 from kschedctl.whatif.evaluation.preemption_cascade import CascadeVictim
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.ownership import Ownership
-from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey
 
 _NANOS_PER_SECOND = 1_000_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

@@ -7,7 +7,7 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import NewNode, NoScaleUpReason, in_cores
+from kschedctl.control_plane.autoscaling.results import NewNode, NoScaleUpReason, in_cores
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import (
     ClusterSummary,

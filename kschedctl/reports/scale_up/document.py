@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.recorded_failures import RECORDED_SCALE_UP_FAILURE
+from kschedctl.diagnosis.findings.checks.recorded_failures import RECORDED_SCALE_UP_FAILURE
 from kschedctl.reports.diagnostic.subject import ScreenSubject
 from kschedctl.reports.layout.document import Block, FactList, KeyFigure
 from kschedctl.reports.model import ClusterSummary

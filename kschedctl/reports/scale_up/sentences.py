@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kschedctl.autoscaling.results import pool_title
+from kschedctl.control_plane.autoscaling.results import pool_title
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.layout.document import labeled_lines

@@ -8,11 +8,20 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockCause, named
-from kschedctl.causes.pods.daemon_sets import DaemonSetRejection
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.rejection import FilterRejection
-from kschedctl.causes.symptoms.symptom import filter_rejection
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES
+from kschedctl.control_plane.scheduler.queue.event_log import RunEvent
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.daemon_set import pinned_node
+from kschedctl.control_plane.workloads.release import is_hook
+from kschedctl.control_plane.workloads.workload import user_facing_key
+from kschedctl.diagnosis.causes.base import BlockCause, named
+from kschedctl.diagnosis.causes.pods.daemon_sets import DaemonSetRejection
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.rejection import FilterRejection
+from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
@@ -48,21 +57,12 @@ from kschedctl.reports.simulate.queue_statistics import queue_report
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.summaries import pod_summary, source_place
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES
-from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
 from kschedctl.simulation.stages import BlockCode, BlockReason, TypedNote
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.whatif.disruption.outages import WorkloadOutage, workload_outages
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.daemon_set import pinned_node
-from kschedctl.workloads.release import is_hook
-from kschedctl.workloads.workload import user_facing_key
 
 QUEUE_ORDER_TEXT: Final = "by priority, then age, then input order; pods from manifests and changes come last"
 

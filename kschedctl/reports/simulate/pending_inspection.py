@@ -8,12 +8,17 @@ from weakref import WeakKeyDictionary
 
 from msgspec import Struct
 
-from kschedctl.causes.base import BlockCause
-from kschedctl.causes.diagnosis.diagnose import find_symptom, trace_origins
-from kschedctl.causes.facts import Origins
-from kschedctl.causes.pools.scale_up import with_pool_reasons
-from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.symptoms.symptom import filter_rejection
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.evaluation import Evaluation
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.daemon_set import pinned_node
+from kschedctl.diagnosis.causes.base import BlockCause
+from kschedctl.diagnosis.causes.diagnosis.diagnose import find_symptom, trace_origins
+from kschedctl.diagnosis.causes.facts import Origins
+from kschedctl.diagnosis.causes.pools.scale_up import with_pool_reasons
+from kschedctl.diagnosis.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.diagnosis.causes.symptoms.symptom import filter_rejection
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
@@ -21,12 +26,7 @@ from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.evaluation import Evaluation
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.daemon_set import pinned_node
 
 _MAX_PODS_READ: Final = 500_000
 """How many pods an inspector reads in total to describe surroundings. This bounds its time on a large cluster."""

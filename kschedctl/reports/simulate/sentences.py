@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.phrases import count_of_total, lower_first, plural
 from kschedctl.objects.units import format_sums
 from kschedctl.reports.blocked import named_workload, short_title
@@ -21,7 +22,6 @@ from kschedctl.reports.simulate.model import (
     Simulation,
 )
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def _unscheduled_phrases(report: Simulation) -> list[str]:

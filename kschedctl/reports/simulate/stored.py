@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
+from kschedctl.diagnosis.causes.filter_wording import STEP_BY_OUTCOME
 from kschedctl.objects.phrases import as_sentence
 from kschedctl.reports.blocked import merged_entries, named_workload
 from kschedctl.reports.cause.build import cause_of_reasons

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.phrases import as_sentence, format_names, no_replica_text, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import ZONE
@@ -24,7 +25,6 @@ from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Rollout, Simulation
 from kschedctl.reports.simulate.outages import down_workloads, outage_warnings
 from kschedctl.reports.wording.header import already_pending_warnings
-from kschedctl.workloads.workload import WorkloadKey
 
 ONLY_ALREADY_PENDING: Final = (
     "No other pod stays pending. To leave out pods that were already pending, add --ignore-pending."

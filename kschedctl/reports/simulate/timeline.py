@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.layout.document import Block, FactList, MediaSpecificBlock
@@ -15,7 +16,6 @@ from kschedctl.reports.layout.output_media import BRIEF_MEDIA, FULL_MEDIA
 from kschedctl.reports.simulate.model import TimelineEvent
 from kschedctl.reports.wording.requeue_events import requeue_cause_text
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _MAX_NAMES: Final = 3
 _MAX_BRIEF_ROWS: Final = 60

@@ -7,13 +7,13 @@ from itertools import accumulate
 from types import MappingProxyType
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.fit_error import without_post_filter
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.layout.charts import Curve, CurveChart, TimeLane, TimelineChart, TimeSpan
 from kschedctl.reports.layout.tone import Tone
 from kschedctl.reports.simulate.model import QueueReport, TimelineEvent
 from kschedctl.reports.wording.requeue_events import requeue_cause_text
 from kschedctl.reports.wording.sentences import join_names
-from kschedctl.scheduler.framework.fit_error import without_post_filter
 
 _STATES: Final = (
     ("scheduled", Tone.YES),

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS, Kind
 from kschedctl.objects.meta import TopLevel
@@ -23,7 +24,6 @@ from kschedctl.sources.missing_kinds import failed_kinds
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.stored_fields import as_stored_by, stored_less
 from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
-from kschedctl.workloads.workload import pod_template
 
 _TYPE_META_KEYS = ("apiVersion", "kind")
 """Ignored when comparing, because the same object can be served in several API versions."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from kschedctl.control_plane.scheduler.framework.recorded_message import has_same_reasons, recorded_scheduler_message
 from kschedctl.objects.pod import Pod
 from kschedctl.reports.snapshot.info import SelfCheck
-from kschedctl.scheduler.framework.recorded_message import has_same_reasons, recorded_scheduler_message
 from kschedctl.sources.load import LoadedObjects
 
 

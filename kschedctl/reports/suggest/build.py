@@ -8,19 +8,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import commands_of_change, commands_of_step, edits_claim_templates
-from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.advice.fix import Bearing, Fix
-from kschedctl.advice.kubectl import for_all_nodes
-from kschedctl.advice.sampled_cuts import MAX_USAGE_NOTES
-from kschedctl.advice.workload_changes import merged_changes
-from kschedctl.causes.base import named
-from kschedctl.causes.owners import deployment_source
-from kschedctl.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
-from kschedctl.causes.steps.candidate_fix import joined_instructions
-from kschedctl.causes.steps.description import highest_risk
-from kschedctl.causes.steps.kinds import FixKind, FixScope, Trait
-from kschedctl.causes.steps.step import ChangeStep, changes_of
+from kschedctl.diagnosis.advice.change_commands import commands_of_change, commands_of_step, edits_claim_templates
+from kschedctl.diagnosis.advice.definitions import Definitions, change_target
+from kschedctl.diagnosis.advice.fix import Bearing, Fix
+from kschedctl.diagnosis.advice.kubectl import for_all_nodes
+from kschedctl.diagnosis.advice.sampled_cuts import MAX_USAGE_NOTES
+from kschedctl.diagnosis.advice.workload_changes import merged_changes
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.owners import deployment_source
+from kschedctl.diagnosis.causes.pools.new_node_fixes import add_nodes_text, zone_phrase
+from kschedctl.diagnosis.causes.steps.candidate_fix import joined_instructions
+from kschedctl.diagnosis.causes.steps.description import highest_risk
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, FixScope, Trait
+from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL

@@ -6,9 +6,9 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from kschedctl.advice.definitions import Definitions, change_target
-from kschedctl.causes.base import named
-from kschedctl.causes.steps.edits import Reference
+from kschedctl.diagnosis.advice.definitions import Definitions, change_target
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import Operation, apply_operation, split_pointer
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.reports.fixes import ManifestEdit

@@ -8,12 +8,12 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.causes.steps.candidate import CandidateStep, CandidateSteps
-from kschedctl.causes.steps.candidate_fix import PodDisplacement
-from kschedctl.causes.steps.edits import (
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.patch_target import PatchTarget
+from kschedctl.diagnosis.causes.steps.candidate import CandidateStep, CandidateSteps
+from kschedctl.diagnosis.causes.steps.candidate_fix import PodDisplacement
+from kschedctl.diagnosis.causes.steps.edits import (
     ControllerEffect,
     Edit,
     ObjectCreation,
@@ -23,8 +23,8 @@ from kschedctl.causes.steps.edits import (
     PodPatch,
     Reference,
 )
-from kschedctl.causes.steps.fix_keys import with_advice_fixes
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.fix_keys import with_advice_fixes
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.loss import loss_sentences

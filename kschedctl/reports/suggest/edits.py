@@ -6,7 +6,8 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from kschedctl.causes.base import named
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.causes.base import named
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch, describe_operation, pointer
 from kschedctl.reports.fixes import HelmValue, ManifestEdit
@@ -16,7 +17,6 @@ from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.value_origins import value_origins
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, manifest_index, reference_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class ReleaseEditor:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final
 
-from kschedctl.causes.steps.kinds import Proof
+from kschedctl.diagnosis.causes.steps.kinds import Proof
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.fixes import RemedyChange
 

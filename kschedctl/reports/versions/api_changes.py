@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from kschedctl.admission.feature_gates import AdmissionGates
-from kschedctl.admission.validation.disabled_fields import dropped_fields
+from kschedctl.control_plane.admission.feature_gates import AdmissionGates
+from kschedctl.control_plane.admission.validation.disabled_fields import dropped_fields
+from kschedctl.control_plane.scheduler.framework.versions import FeatureGates
+from kschedctl.control_plane.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.control_plane.workloads.workload import WORKLOAD_TYPES, pod_template
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.reports.versions.model import ApiChange
-from kschedctl.scheduler.framework.versions import FeatureGates
-from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
-from kschedctl.workloads.workload import WORKLOAD_TYPES, pod_template
 
 _MAX_NAMES = 4
 

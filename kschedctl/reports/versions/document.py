@@ -8,6 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.phrases import as_sentence, plural
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.diagnostic.build import with_diagnostic
@@ -28,8 +30,6 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.subject import simulation_answer
 from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions, VersionNode
 from kschedctl.reports.wording.header import already_pending_facts
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.plugins.registry import IN_TREE
 
 _OUTCOME_PHRASES: Final = MappingProxyType(
     {

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, Interest, Resource
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
 from kschedctl.objects.phrases import join_with_or
-from kschedctl.scheduler.framework.cluster_event import Action, Interest, Resource
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.framework.versions import SUPPORTED
 
 _MAX_EVENTS: Final = 3
 
@@ -110,8 +110,12 @@ def requeue_cause_text(event: str) -> str:
 @cache
 def _past_tense_by_event() -> Mapping[str, str]:
     # Imported lazily because explain does not need them.
-    from kschedctl.scheduler.queue.event_factory import ClusterEventFactory
-    from kschedctl.scheduler.queue.scheduling_queue import BACKOFF_COMPLETE, FORCE_ACTIVATE, UNSCHEDULABLE_TIMEOUT
+    from kschedctl.control_plane.scheduler.queue.event_factory import ClusterEventFactory
+    from kschedctl.control_plane.scheduler.queue.scheduling_queue import (
+        BACKOFF_COMPLETE,
+        FORCE_ACTIVATE,
+        UNSCHEDULABLE_TIMEOUT,
+    )
 
     text_by_event_name = {
         BACKOFF_COMPLETE: "its backoff expired",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.model import PodSummary, WorkloadSummary
-from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 _MAX_WIDTH: Final = 46
 _TAINT_TITLES: Final = {

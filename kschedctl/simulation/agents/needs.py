@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name, claim_uses
+from kschedctl.control_plane.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER, in_tree_plugin
+from kschedctl.control_plane.workloads.replacement_pods import ObjectLookup
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.scheduler.volumes.claims import claim_class_name, claim_uses
-from kschedctl.scheduler.volumes.csi_migration import PLUGIN_BY_PROVISIONER, in_tree_plugin
 from kschedctl.simulation.added_nodes import Lack, Role
 from kschedctl.simulation.agents.new_nodes import lacks_of
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.replacement_pods import ObjectLookup
 
 
 def is_needed_by(lack: Lack, pod: Pod | AdmittedPod, find: ObjectLookup) -> bool:

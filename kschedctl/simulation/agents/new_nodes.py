@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, should_continue_running
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.simulation.added_nodes import AddedNode, Lack
@@ -14,7 +15,6 @@ from kschedctl.simulation.agents.evidence import AgentEvidence, daemon_sets_on
 from kschedctl.simulation.agents.obstacles import NodeBoot
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
-from kschedctl.workloads.daemon_set import daemon_pod_spec, should_continue_running
 
 
 def as_booted(api_state: ApiState, nodes: Sequence[Node], source_name: str) -> list[Node]:

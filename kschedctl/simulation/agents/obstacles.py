@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, matches_node, untolerated_taints
+from kschedctl.control_plane.workloads.uneven_labels import selected_label_keys
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -19,8 +21,6 @@ from kschedctl.simulation.added_nodes import Lack, Obstacle, Provision, Role
 from kschedctl.simulation.agents.evidence import NETWORK, NOT_READY, AgentEvidence, providers, resource_provisions
 from kschedctl.simulation.agents.lookup import label_providers
 from kschedctl.simulation.store import Store
-from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, untolerated_taints
-from kschedctl.workloads.uneven_labels import selected_label_keys
 
 
 def startup_taints(node: Node, store: Store) -> Sequence[Taint]:

@@ -9,13 +9,13 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.node_search import rows_allowed_by_pre_filter
 from kschedctl.objects.go_semantics import INT64_MAX
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.pod_group_members import pod_group_key
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
 from kschedctl.simulation.bulk.node_copies import (
     MAX_HYPOTHETICAL_ROWS,
     NODE_LOCAL_READS,

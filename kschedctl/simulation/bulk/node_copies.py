@@ -12,18 +12,18 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.node_search import rows_allowed_by_pre_filter
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.framework.plugin_spec import Reads
-from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase
-from kschedctl.scheduler.framework.scoring import score_without_error
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.node_rows import HypotheticalRows, Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.node_search import rows_allowed_by_pre_filter
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.framework.plugin_spec import Reads
+from kschedctl.control_plane.scheduler.framework.runtime import Framework, PreFilterPhase
+from kschedctl.control_plane.scheduler.framework.scoring import score_without_error
 from kschedctl.simulation.session import Session
 
 MAX_HYPOTHETICAL_ROWS: Final = 4096

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.gangs.decision import GroupDecision
+from kschedctl.control_plane.scheduler.gangs.group import QueuedGroup
+from kschedctl.control_plane.scheduler.gangs.queue_run import QueueRun
 from kschedctl.objects.pod_groups import PodGroup
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.gangs.decision import GroupDecision
-from kschedctl.scheduler.gangs.group import QueuedGroup
-from kschedctl.scheduler.gangs.queue_run import QueueRun
 from kschedctl.simulation.session import Session
 
 

@@ -6,18 +6,18 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.control_plane.scheduler.framework.configuration.profile import SchedulerConfiguration
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.plugins.node_resources_fit import NodeResourcesFit
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.workload import controller_references, pod_template
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_requests import PODS
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
-from kschedctl.scheduler.framework.configuration.profile import SchedulerConfiguration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.workload import controller_references, pod_template
 
 
 def max_pods_to_create(nodes: Iterable[Node], configuration: SchedulerConfiguration) -> int | None:

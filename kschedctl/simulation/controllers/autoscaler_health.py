@@ -7,10 +7,14 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
-from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
-from kschedctl.autoscaling.results import AutoscalerName, AutoscalerOutage
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import autoscaler_objects
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, AutoscalerOutage
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import is_same_template
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap, NodeGroupStatus
 from kschedctl.objects.core import PodDisruptionBudget
@@ -29,10 +33,6 @@ from kschedctl.products.autoscaler_events import NO_GROUP_CONSIDERED
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.records import Record, Records, loaded_records, pvc_names
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import is_same_template
-from kschedctl.workloads.same_settings import has_same_settings
 
 if TYPE_CHECKING:
     from kschedctl.simulation.futile_launches import FutileLaunch

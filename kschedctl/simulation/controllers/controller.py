@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
 

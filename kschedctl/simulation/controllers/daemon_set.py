@@ -7,6 +7,16 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.daemon_set import (
+    daemon_pod_spec,
+    pinned_node,
+    should_continue_running,
+    should_run_on,
+    with_daemon_tolerations,
+)
+from kschedctl.control_plane.workloads.daemon_set_update import update_limits
+from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -18,16 +28,6 @@ from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_
 from kschedctl.simulation.stages import DeletionNote
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import FreedBy
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.daemon_set import (
-    daemon_pod_spec,
-    pinned_node,
-    should_continue_running,
-    should_run_on,
-    with_daemon_tolerations,
-)
-from kschedctl.workloads.daemon_set_update import update_limits
-from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
 class DaemonSetController(Controller):

@@ -4,10 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from kschedctl.control_plane.scheduler.volumes.multi_attach import AttachConflict
+from kschedctl.control_plane.workloads.deployment import (
+    ReplicaSetSize,
+    is_scaling_event,
+    resolve_fenceposts,
+    rollout_rolling,
+    scale,
+)
+from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.volumes.multi_attach import AttachConflict
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import RolloutWait, WorkloadRollout
 from kschedctl.simulation.pod_start import StartRule
@@ -18,8 +26,6 @@ from kschedctl.simulation.replica_sets import (
     replica_set_age_key,
 )
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.workloads.deployment import ReplicaSetSize, is_scaling_event, resolve_fenceposts, rollout_rolling, scale
-from kschedctl.workloads.readiness import is_ready
 
 __all__ = ["DeploymentRollout", "resolve_fenceposts"]
 

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.products.pod_controllers import is_simulated_key
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.controller import Controller
 
 if TYPE_CHECKING:

@@ -7,6 +7,16 @@ from math import ceil
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.keda_triggers import generated_hpa_versions
+from kschedctl.control_plane.workloads.replica_bounds import (
+    Autoscaler,
+    ReplicaBounds,
+    bounds_by_target,
+    scale_target_key,
+)
+from kschedctl.control_plane.workloads.utilization import ReplicaDemand, allows_more_replicas, replicas_for_requests
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.pod import PodSpec
@@ -19,11 +29,6 @@ from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
 from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.store import Key, Store, pod_key
-from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.keda_triggers import generated_hpa_versions
-from kschedctl.workloads.replica_bounds import Autoscaler, ReplicaBounds, bounds_by_target, scale_target_key
-from kschedctl.workloads.utilization import ReplicaDemand, allows_more_replicas, replicas_for_requests
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 class HorizontalAutoscaler(Controller):

@@ -11,21 +11,21 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.karpenter.assumptions import cluster_caveats, launch_caveats, launch_notes
-from kschedctl.autoscaling.karpenter.cluster_view import StateNode, state_nodes
-from kschedctl.autoscaling.karpenter.daemon_set_pods import daemon_pods
-from kschedctl.autoscaling.karpenter.extended_resources import overlays_of_pool
-from kschedctl.autoscaling.karpenter.hosts import ExistingHost, PlannedClaim
-from kschedctl.autoscaling.karpenter.launch import launch_claim, node_from_launched_claim
-from kschedctl.autoscaling.karpenter.node_claim_template import unusable_reason
-from kschedctl.autoscaling.karpenter.node_classes import NodeClassTypes
-from kschedctl.autoscaling.karpenter.pod_batch import PodData
-from kschedctl.autoscaling.karpenter.provisioner import Provisioner
-from kschedctl.autoscaling.karpenter.reasons import PoolDiagnosis
-from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE
-from kschedctl.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, scheduler_unit
-from kschedctl.autoscaling.karpenter.settings import KarpenterSettings, preference_policy
-from kschedctl.autoscaling.results import (
+from kschedctl.control_plane.autoscaling.karpenter.assumptions import cluster_caveats, launch_caveats, launch_notes
+from kschedctl.control_plane.autoscaling.karpenter.cluster_view import StateNode, state_nodes
+from kschedctl.control_plane.autoscaling.karpenter.daemon_set_pods import daemon_pods
+from kschedctl.control_plane.autoscaling.karpenter.extended_resources import overlays_of_pool
+from kschedctl.control_plane.autoscaling.karpenter.hosts import ExistingHost, PlannedClaim
+from kschedctl.control_plane.autoscaling.karpenter.launch import launch_claim, node_from_launched_claim
+from kschedctl.control_plane.autoscaling.karpenter.node_claim_template import unusable_reason
+from kschedctl.control_plane.autoscaling.karpenter.node_classes import NodeClassTypes
+from kschedctl.control_plane.autoscaling.karpenter.pod_batch import PodData
+from kschedctl.control_plane.autoscaling.karpenter.provisioner import Provisioner
+from kschedctl.control_plane.autoscaling.karpenter.reasons import PoolDiagnosis
+from kschedctl.control_plane.autoscaling.karpenter.requirements import ANY_VALUE
+from kschedctl.control_plane.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, scheduler_unit
+from kschedctl.control_plane.autoscaling.karpenter.settings import KarpenterSettings, preference_policy
+from kschedctl.control_plane.autoscaling.results import (
     AutoscalerName,
     DeadZoneLaunch,
     NewNode,

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.workloads.queued_jobs import CONFIGURATION_KINDS, has_custom_owner, queued_job
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kueue import ClusterQueue, LocalQueue, ResourceFlavor
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.store import Store
-from kschedctl.workloads.queued_jobs import CONFIGURATION_KINDS, has_custom_owner, queued_job
 
 if TYPE_CHECKING:
     from kschedctl.simulation.api_state import ApiState

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from itertools import takewhile
 
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.simulation.added_nodes import Provision
 from kschedctl.simulation.agents.new_nodes import follow_edits
 from kschedctl.simulation.agents.repairs import set_up
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
 class NodeAgentController(Controller):

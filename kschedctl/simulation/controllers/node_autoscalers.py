@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.results import (
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.control_plane.autoscaling.results import (
     AutoscalerName,
     AutoscalerOutage,
     NewNode,
@@ -18,14 +18,15 @@ from kschedctl.autoscaling.results import (
     NoScaleUpReason,
     ScaleUp,
 )
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.autoscaler_events import EXCEEDS_LIMITS, instance_type_refusal
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.agents.needs import is_needed_by_tracked, pods_without_driver
 from kschedctl.simulation.agents.new_nodes import lacks_of
 from kschedctl.simulation.api_state import ApiState
@@ -43,7 +44,6 @@ from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIE
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
 """One pass of an autoscaler over unschedulable pods. It must leave the world unchanged."""
@@ -257,7 +257,7 @@ def _recorded_reason(
 
 def _memory_step(api_state: ApiState, pod: TrackedPod, pool: str) -> str:
     """Give both figures if the NodeClaims of a pool show why Karpenter refuses a pod."""
-    from kschedctl.autoscaling.karpenter.expected_memory import memory_shortfall  # few pods are refused
+    from kschedctl.control_plane.autoscaling.karpenter.expected_memory import memory_shortfall  # few pods are refused
 
     if (shortfall := memory_shortfall([pod.pod.spec], api_state.all(NodeClaim), NODE_POOL, pool)) is None:
         return ""

@@ -8,6 +8,8 @@ from enum import StrEnum
 
 from msgspec import Struct, field
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import EVERYTHING, Selector
 from kschedctl.products.node_upgrades import drain_controller
@@ -17,8 +19,6 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
 from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.tracked_pod import Deletion, TrackedPod
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 
 
 class DrainOptions(Struct, frozen=True):

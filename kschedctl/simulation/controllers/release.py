@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
+from kschedctl.control_plane.workloads.job import IdleReason, idle_reason
+from kschedctl.control_plane.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
+from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
@@ -28,10 +32,6 @@ from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
-from kschedctl.workloads.job import IdleReason, idle_reason
-from kschedctl.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
-from kschedctl.workloads.workload import key_of, user_facing_key
 
 _APPLIED_IN_THEIR_STEP: Final = (
     Pod,

@@ -7,6 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import replica_count, workload_key
+from kschedctl.control_plane.workloads.deployment import resolve_fenceposts
+from kschedctl.control_plane.workloads.names import template_hash
+from kschedctl.control_plane.workloads.replica_sets import expand_replicas, template_changed
+from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.objects.apps import Deployment, DeploymentSpec, DeploymentStrategy, ReplicaSet
 from kschedctl.objects.constraints import Affinity, PodAffinity, PodAffinityTerm
 from kschedctl.objects.meta import LabelSelector
@@ -22,11 +27,6 @@ from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stages import UnchangedNote
 from kschedctl.simulation.store import pod_key
 from kschedctl.sources.embedded_template import StagedStrategy
-from kschedctl.workloads import replica_count, workload_key
-from kschedctl.workloads.deployment import resolve_fenceposts
-from kschedctl.workloads.names import template_hash
-from kschedctl.workloads.replica_sets import expand_replicas, template_changed
-from kschedctl.workloads.workload import user_facing_key
 
 _HASH_LABEL: Final = "rollouts-pod-template-hash"
 

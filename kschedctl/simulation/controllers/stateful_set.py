@@ -6,6 +6,17 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.stateful_set import (
+    creates_in_order,
+    desired_ordinals,
+    expand_stateful_set,
+    pod_ordinal,
+)
+from kschedctl.control_plane.workloads.stateful_set_sync import Sync
+from kschedctl.control_plane.workloads.stateful_set_update import update_partition
+from kschedctl.control_plane.workloads.workload import uses_on_delete_strategy
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.pod import Pod
@@ -16,17 +27,6 @@ from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, RolloutRe
 from kschedctl.simulation.replicas import create_missing_pods, sync_scaled_stateful_set
 from kschedctl.simulation.stateful_set_pods import StatefulSetPods, replica_shutdown_mode, sync_rules
 from kschedctl.simulation.store import Key, Store, pod_key
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.stateful_set import (
-    creates_in_order,
-    desired_ordinals,
-    expand_stateful_set,
-    pod_ordinal,
-)
-from kschedctl.workloads.stateful_set_sync import Sync
-from kschedctl.workloads.stateful_set_update import update_partition
-from kschedctl.workloads.workload import uses_on_delete_strategy
 
 
 class StatefulSetClaimController(Controller):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 

@@ -11,7 +11,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.apiserver.request import AdmissionRequest, Refused
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, Refused
+from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import (
+    recommendations,
+    resized_spec,
+    vpa_target,
+)
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
@@ -20,13 +26,11 @@ from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaRecommendation, VpaStatus
 from kschedctl.products.add_on_versions import VPA_COMPONENTS
-from kschedctl.scheduler.cache.mutation.vertical_autoscaler import recommendations, resized_spec, vpa_target
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.store import pod_key
-from kschedctl.workloads import WorkloadKey, replica_count
 
 _EVICTING_MODES: Final = ("", "Auto", "Recreate")
 _MIN_REPLICAS: Final = 2

@@ -6,6 +6,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
+from kschedctl.control_plane.workloads.deployment import is_rolling_update
+from kschedctl.control_plane.workloads.paused_deployments import is_paused
+from kschedctl.control_plane.workloads.revisions import remaining_rollout, rolled_back_pods
+from kschedctl.control_plane.workloads.stateful_set import expand_missing_replicas, pod_ordinal
+from kschedctl.control_plane.workloads.stateful_set_update import replicas_created_by_update
+from kschedctl.control_plane.workloads.workload import pod_template, user_facing_key
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import required_node_affinity
@@ -26,13 +33,6 @@ from kschedctl.simulation.run_state import AppliedWorkload
 from kschedctl.simulation.stateful_set_pods import StatefulSetPods
 from kschedctl.simulation.store import pod_key
 from kschedctl.sources.embedded_template import running_pods, staged_strategy
-from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
-from kschedctl.workloads.deployment import is_rolling_update
-from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.revisions import remaining_rollout, rolled_back_pods
-from kschedctl.workloads.stateful_set import expand_missing_replicas, pod_ordinal
-from kschedctl.workloads.stateful_set_update import replicas_created_by_update
-from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 class WorkloadController(Controller):

@@ -9,10 +9,10 @@ from typing import Any, BinaryIO, Final
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.queue.timeline_entries import ACTIONS, decode_manifest, resolve_reference
 from kschedctl.errors import InputError, KschedError, Place, UnsupportedError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.queue.timeline_entries import ACTIONS, decode_manifest, resolve_reference
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import Document, load_documents, raise_all
 from kschedctl.sources.spreadsheet import is_spreadsheet, read_rows

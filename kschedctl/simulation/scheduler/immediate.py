@@ -6,8 +6,8 @@ from functools import partial
 from heapq import heappop, heappush
 from typing import Any
 
-from kschedctl.scheduler.cycle.apply_decision import update_nomination_after_failure
-from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.apply_decision import update_nomination_after_failure
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop

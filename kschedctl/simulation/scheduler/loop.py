@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupKey
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.queue.event_log import RunEvent
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cache.pod_group_members import GroupKey
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.tracked_pod import TrackedPod
 

@@ -10,18 +10,19 @@ from typing import Any, Final, TypeGuard
 from msgspec import Struct
 from msgspec.structs import replace as with_fields
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.plugin import AnyPlugin
+from kschedctl.control_plane.scheduler.queue.event_log import EventType, RunEvent
+from kschedctl.control_plane.scheduler.queue.queued_pod import Subqueue
+from kschedctl.control_plane.scheduler.queue.timed_changes import TimedChange
+from kschedctl.control_plane.scheduler.queue.timeline_entries import apply_entry
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.plugin import AnyPlugin
-from kschedctl.scheduler.queue.event_log import EventType, RunEvent
-from kschedctl.scheduler.queue.queued_pod import Subqueue
-from kschedctl.scheduler.queue.timed_changes import TimedChange
-from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
@@ -31,7 +32,6 @@ from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.workloads import WORKLOAD_TYPES, Workload
 
 _NANOSECONDS: Final = 1_000_000_000
 

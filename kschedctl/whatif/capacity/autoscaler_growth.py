@@ -8,10 +8,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import NewNode
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.control_plane.autoscaling.results import NewNode
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.limits import SUPPORTED_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES
@@ -21,8 +23,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom, without_headroom
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.limits import SUPPORTED_PODS
 
 _FIRST_BATCH: Final = 128
 _MAX_PODS: Final = 5000

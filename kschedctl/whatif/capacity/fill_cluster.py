@@ -11,14 +11,17 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.control_plane.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.limits import SUPPORTED_PODS
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.kueue import LocalQueue, is_queued
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object, apply_without_pods
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply, fill_cluster
@@ -42,9 +45,6 @@ from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas, needs_own_claims
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.limits import SUPPORTED_PODS
-from kschedctl.workloads.manifest_set import ManifestSet
 
 DEFAULT_MAX_SETS: Final = 100_000
 """The default limit for counting."""

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.workloads.limits import SUPPORTED_NODES
+from kschedctl.control_plane.workloads.limits import SUPPORTED_NODES
 
 _MAX_GROWTH_FACTOR: Final = 16
 """The maximum growth factor between trials. The first nodes may add less capacity than later ones."""

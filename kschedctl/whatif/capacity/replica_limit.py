@@ -6,15 +6,15 @@ from bisect import bisect_left
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import RuleViolation
-from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused, Undecided
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused, Undecided
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.control_plane.workloads.replica_sets import current_replica_set
+from kschedctl.control_plane.workloads.workload import ReplicatedWorkload
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.simulation.session import Session
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.replicas import ReplicaSource
-from kschedctl.workloads import replica_count
-from kschedctl.workloads.replica_sets import current_replica_set
-from kschedctl.workloads.workload import ReplicatedWorkload
 
 
 class ReplicaLimit:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.api_state import ApiState
@@ -48,7 +48,7 @@ class SetPoolLimit(AutoscalerChange):
 
     def settings(self, session: Session) -> AutoscalingSettings:
         """See `AutoscalerChange.settings`."""
-        from kschedctl.autoscaling.cluster_autoscaler.discovery import discover  # slow to import
+        from kschedctl.control_plane.autoscaling.cluster_autoscaler.discovery import discover  # slow to import
 
         settings = session.autoscaling
         names = list(discover(settings, session.scheduler.configuration.version).groups)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from kschedctl.control_plane.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 from kschedctl.errors import UsageError
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Taint
@@ -29,7 +30,6 @@ from kschedctl.whatif.changes.changes import (
 )
 from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.whatif.changes.replace_pool import ReplacePool, split_pool_argument
-from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 
 _TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _LIKE_PREFIX: Final = "like="

@@ -14,9 +14,13 @@ from typing import Any, ClassVar, Self
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
-from kschedctl.apiserver.request import AdmissionRequest, Refused
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, Refused
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.references import ResolvedReference
+from kschedctl.control_plane.workloads.workload import Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.core import PriorityClass
@@ -45,10 +49,6 @@ from kschedctl.whatif.changes.targets import (
     find_object,
     find_object_or_none,
 )
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.references import ResolvedReference
-from kschedctl.workloads.workload import Workload, WorkloadKey, replica_count, workload_key
 
 
 class Transition(Enum):

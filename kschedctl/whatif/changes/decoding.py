@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping
 from io import BytesIO
 from typing import TYPE_CHECKING, Any
 
-from kschedctl.admission.validation.value_types import misspelled_fields
-from kschedctl.admission.validation.workloads import workload_problems
+from kschedctl.control_plane.admission.validation.value_types import misspelled_fields
+from kschedctl.control_plane.admission.validation.workloads import workload_problems
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
 from kschedctl.errors import InputError, InputErrors, UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.strategic_merge import is_directive
@@ -16,7 +17,6 @@ from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.unknown_fields import unknown_fields
-from kschedctl.workloads import WORKLOAD_TYPES
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from kschedctl.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.errors import Place
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
@@ -15,8 +17,6 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.run_state import DroppedFields
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.whatif.changes.known_fields import has_whole_template
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.workload import key_of
 
 
 def record_dropped_fields(

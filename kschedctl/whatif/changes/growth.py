@@ -11,6 +11,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.replica_bounds import ReplicaBounds, scale_target_key
+from kschedctl.control_plane.workloads.workload import (
+    ReplicatedWorkload,
+    WorkloadKey,
+    pod_template,
+    replica_count,
+    user_facing_key,
+    workload_key,
+)
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import PriorityClass
@@ -30,15 +39,6 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference
 from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
-from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
-from kschedctl.workloads.workload import (
-    ReplicatedWorkload,
-    WorkloadKey,
-    pod_template,
-    replica_count,
-    user_facing_key,
-    workload_key,
-)
 
 MAX_GROWTH: Final = 1000
 """In percent."""

@@ -12,7 +12,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import astuple, replace
 
-from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument, is_omitted
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.replica_sets import CHANGED_DIGEST
+from kschedctl.control_plane.workloads.workload import pod_template, with_template
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.field_digests import APP_ARMOR, APPLIED_VALUES, with_field_digests
 from kschedctl.objects.json_patch import pointer, to_document, value_at
@@ -34,10 +38,6 @@ from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest, i
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.untyped_data import mapping_at, overlay
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.replica_sets import CHANGED_DIGEST
-from kschedctl.workloads.workload import pod_template, with_template
 
 _REFERRING_FIELDS: Final = frozenset(
     ("envFrom", "valueFrom", "configMapKeyRef", "secretKeyRef", "configMap", "secret", "projected")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 
 
 def largest_pods(cluster: ClusterState, max_pods: int) -> list[list[str]]:

@@ -10,6 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.job import idle_reason
+from kschedctl.control_plane.workloads.replica_sets import with_changed_template
+from kschedctl.control_plane.workloads.workload import replica_count
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -30,10 +34,6 @@ from kschedctl.simulation.stateful_set_pods import StatefulSetPods
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.job import idle_reason
-from kschedctl.workloads.replica_sets import with_changed_template
-from kschedctl.workloads.workload import replica_count
 
 
 def losses_of_changes(

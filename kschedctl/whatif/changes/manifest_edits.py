@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from kschedctl.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.workloads.workload import ReplicatedWorkload, replica_count, workload_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job
 from kschedctl.objects.meta import TopLevel
@@ -25,7 +26,6 @@ from kschedctl.whatif.changes.object_changes import DefinitionPatch, JsonPatch
 from kschedctl.whatif.changes.patch_formats import Original, with_merge_patch
 from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.changes.targets import find_object_or_none, object_exists
-from kschedctl.workloads.workload import ReplicatedWorkload, replica_count, workload_key
 
 
 @dataclass(frozen=True, slots=True)

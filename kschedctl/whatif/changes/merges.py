@@ -8,10 +8,16 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import NAMESPACE_NAME_LABEL
-from kschedctl.admission.validation.value_types import validate_value_types
-from kschedctl.apiserver.apply_method import ApplyMethod, ApplyMethods
-from kschedctl.apiserver.invalid_merges import unusable_values
+from kschedctl.control_plane.admission.defaults import NAMESPACE_NAME_LABEL
+from kschedctl.control_plane.admission.validation.value_types import validate_value_types
+from kschedctl.control_plane.apiserver.apply_method import ApplyMethod, ApplyMethods
+from kschedctl.control_plane.apiserver.invalid_merges import unusable_values
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet, with_marks_of
+from kschedctl.control_plane.workloads.merge.documents import Merge, merge_documents
+from kschedctl.control_plane.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
+from kschedctl.control_plane.workloads.release import Release
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import Operation, apply_patch
@@ -25,12 +31,6 @@ from kschedctl.sources.applied_fields import mergeable_fields
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.known_fields import known_document
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet, with_marks_of
-from kschedctl.workloads.merge.documents import Merge, merge_documents
-from kschedctl.workloads.merge.history import ApplyHistory, PreviousManifest, Strategy, apply_history
-from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import key_of
 
 _NEVER_MERGED: Final = (Pod, Node, PersistentVolume, PersistentVolumeClaim)
 """A Node's manifest describes a whole machine. The others hardly can change, and have their own rules for that."""

@@ -10,8 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from kschedctl.apiserver.partial_document import PartialDocument
-from kschedctl.apiserver.request import AdmissionRequest, Verb
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.apiserver.request import AdmissionRequest, Verb
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet, names_of, with_marks_of
+from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.kind_names import find_kind
@@ -31,9 +34,6 @@ from kschedctl.whatif.changes.decoding import check_field_names, check_workload,
 from kschedctl.whatif.changes.patch_formats import Original, PatchPathError, with_json_patch, with_strategic_patch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
 from kschedctl.whatif.changes.writes import write_request
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet, names_of, with_marks_of
-from kschedctl.workloads.workload import key_of, user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument, is_omitted
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation, apply_operation, check_path, split_pointer
 from kschedctl.objects.kinds import is_upstream_group

@@ -7,9 +7,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
-from kschedctl.apiserver.partial_document import PartialDocument
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.apiserver.partial_document import PartialDocument
+from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.workload import ReplicatedWorkload, key_of
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.field_digests import with_field_digests
@@ -31,8 +33,6 @@ from kschedctl.whatif.changes.decoding import check_workload
 from kschedctl.whatif.changes.known_fields import has_whole_template, known_document, with_summaries, without_summaries
 from kschedctl.whatif.changes.patch_formats import Original, Patcher
 from kschedctl.whatif.changes.writes import write_request
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.workload import ReplicatedWorkload, key_of
 
 
 def patch_object(

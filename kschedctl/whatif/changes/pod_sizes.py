@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class PodSize(Struct, frozen=True):

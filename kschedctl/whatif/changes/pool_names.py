@@ -7,7 +7,9 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
@@ -18,11 +20,9 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
 from kschedctl.objects.well_known import HOSTNAME, OS
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
-from kschedctl.workloads.controllers import is_recreated
 
 UNNAMED_POOL: Final = "<none>"
 _ROLE_PREFIX: Final = "node-role.kubernetes.io/"

@@ -7,10 +7,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.autoscaling.instance_types.estimates import Bound
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.autoscaling.instance_types.new_node import node_name
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.autoscaling.instance_types.estimates import Bound
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.autoscaling.instance_types.new_node import node_name
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import matches_node
+from kschedctl.control_plane.workloads.uneven_labels import required_labels, uneven_labels
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
@@ -27,9 +30,6 @@ from kschedctl.simulation.nodes import add_nodes, daemon_pods, lasting_taints, r
 from kschedctl.whatif.changes.pool_names import pool_members
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
 from kschedctl.whatif.changes.utilization import unschedulable_reason
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
-from kschedctl.workloads.daemon_set import matches_node
-from kschedctl.workloads.uneven_labels import required_labels, uneven_labels
 
 
 def zone_of(node: Node) -> str:

@@ -9,10 +9,10 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types import aws_labels
-from kschedctl.autoscaling.instance_types.aws import AwsNodeClass, aws_instance_type
-from kschedctl.autoscaling.instance_types.catalogue import CatalogueEntry
-from kschedctl.autoscaling.instance_types.estimates import (
+from kschedctl.control_plane.autoscaling.instance_types import aws_labels
+from kschedctl.control_plane.autoscaling.instance_types.aws import AwsNodeClass, aws_instance_type
+from kschedctl.control_plane.autoscaling.instance_types.catalogue import CatalogueEntry
+from kschedctl.control_plane.autoscaling.instance_types.estimates import (
     Bound,
     Estimate,
     capped_pod_limit,
@@ -21,9 +21,10 @@ from kschedctl.autoscaling.instance_types.estimates import (
     has_size_of,
     pod_limit,
 )
-from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
-from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-from kschedctl.autoscaling.instance_types.new_node import build_csi_node
+from kschedctl.control_plane.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
+from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+from kschedctl.control_plane.autoscaling.instance_types.new_node import build_csi_node
+from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import detect_platform
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ResourceList
@@ -38,7 +39,6 @@ from kschedctl.objects.well_known import ARCH, INSTANCE_TYPE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.node_types import RESERVATIONS, architecture_of, is_machine_label, machine_label_row
 from kschedctl.products.platforms import EKS
-from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
 
 _FROM_KUBELET: Final = (ARCH, f"beta.{ARCH}", *INSTANCE_TYPE_LABELS)
 _NOMINAL: Final = AwsNodeClass(vm_memory_overhead=0)

@@ -8,15 +8,15 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
+from kschedctl.control_plane.admission.context import SYSTEM_PRIORITY_CLASSES
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.workload import pod_template
 
 _T = TypeVar("_T", bound=TopLevel)
 

@@ -7,6 +7,16 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.mutation.pod_draft import container_requests
+from kschedctl.control_plane.scheduler.cache.mutation.vertical_autoscaler import (
+    recommendations,
+    resized_spec,
+    vpa_target,
+)
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.right_sizing import EntryRemark, RightSizing
+from kschedctl.control_plane.workloads.workload import Workload, WorkloadKey, pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container, ResourceRequirements
@@ -20,16 +30,10 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaUpdatePolicy
-from kschedctl.scheduler.cache.mutation.pod_draft import container_requests
-from kschedctl.scheduler.cache.mutation.vertical_autoscaler import recommendations, resized_spec, vpa_target
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.vpa_updater import vpas_by_precedence
 from kschedctl.sources.krr import KrrScan, ResourceValues
 from kschedctl.sources.missing_kinds import UNAVAILABLE
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.right_sizing import EntryRemark, RightSizing
-from kschedctl.workloads.workload import Workload, WorkloadKey, pod_template
 
 _Resize = Callable[[PodSpec], PodSpec]
 _HINT_BY_REASON = {

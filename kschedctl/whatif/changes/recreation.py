@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.workloads.release import Release
+from kschedctl.control_plane.workloads.workload import user_facing_key, workload_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -17,8 +19,6 @@ from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import FreedBy
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.targets import find_object_or_none
-from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import user_facing_key, workload_key
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,17 +7,17 @@ from itertools import count, islice
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import Expansion, Workload, WorkloadKey, generated_names, workload_key
+from kschedctl.control_plane.workloads.daemon_set import pin_to_node
+from kschedctl.control_plane.workloads.job import expand_cron_job, expand_job
+from kschedctl.control_plane.workloads.replica_sets import expand_deployment, expand_replicas
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, expand_stateful_set
+from kschedctl.control_plane.workloads.workload import user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import replacement_pod
-from kschedctl.workloads import Expansion, Workload, WorkloadKey, generated_names, workload_key
-from kschedctl.workloads.daemon_set import pin_to_node
-from kschedctl.workloads.job import expand_cron_job, expand_job
-from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
-from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_set
-from kschedctl.workloads.workload import user_facing_key
 
 
 class ReplicaSource(Struct, frozen=True):

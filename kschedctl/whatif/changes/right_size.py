@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from kschedctl.control_plane.workloads.right_sizing import RightSizing
 from kschedctl.errors import UsageError
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import Change, Transition
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.workloads.right_sizing import RightSizing
 
 if TYPE_CHECKING:
     from kschedctl.sources.krr import KrrScan

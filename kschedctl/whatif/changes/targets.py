@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 
+from kschedctl.control_plane.workloads.references import ResolvedReference, match_reference
 from kschedctl.errors import UsageError
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KINDS
@@ -14,7 +15,6 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.sources.missing_kinds import are_nodes_forbidden, forbidden_nodes_error
-from kschedctl.workloads.references import ResolvedReference, match_reference
 
 __all__ = [
     "ALL_NODES",

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from kschedctl.admission.object_quota import ObjectUsage
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.control_plane.admission.object_quota import ObjectUsage
+from kschedctl.control_plane.apiserver.request import AdmissionRequest
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Container, Hashable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.volumes.legacy_disks import legacy_disks
 
 _ANY_POD: Final = "any pod"
 _HOST_PORT: Final = "host port"

@@ -12,11 +12,11 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.volumes.attachments import may_attach
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.volumes.attachments import may_attach
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.conflicts import Conflicts, excludes_others
 from kschedctl.whatif.disruption.feasible_nodes import FeasibleNodes

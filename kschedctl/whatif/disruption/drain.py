@@ -9,13 +9,15 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState
@@ -30,8 +32,6 @@ from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.disruption.control_plane import runs_on_each_control_plane_node
 from kschedctl.whatif.disruption.overdue_pods import hangs_drain
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _KUBECTL_DEFAULTS: Final = DrainOptions()
 

@@ -9,16 +9,16 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints, Mask
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.plugin_spec import Reads
+from kschedctl.control_plane.scheduler.framework.runtime import Framework
+from kschedctl.control_plane.scheduler.plugins import affinity_counts, spread_counts
 from kschedctl.objects.selectors import Selector
-from kschedctl.scheduler.cache.arrays import Ints, Mask
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin_spec import Reads
-from kschedctl.scheduler.framework.runtime import Framework
-from kschedctl.scheduler.plugins import affinity_counts, spread_counts
 from kschedctl.simulation.session import Session
 
 _PER_NODE: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)

@@ -11,8 +11,12 @@ from typing import Final
 
 from msgspec import json
 
-from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.workloads.uneven_labels import selects_by_name
+from kschedctl.control_plane.workloads.workload import WorkloadKey, is_scaled_to_zero
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.node import Node, Taint
@@ -20,14 +24,10 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import matches_required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads.uneven_labels import selects_by_name
-from kschedctl.workloads.workload import WorkloadKey, is_scaled_to_zero
 
 _FILTERS: Final = ("NodeAffinity", "NodeResourcesFit", "TaintToleration")
 _RESOURCES: Final = ("cpu", "memory")
@@ -100,7 +100,7 @@ def _possible_nodes(api_state: ApiState) -> list[Node]:
     settings = api_state.autoscaling
     nodes: list[Node] = []
     if has_cluster_autoscaler(settings):
-        from kschedctl.autoscaling.cluster_autoscaler.discovery import discover  # slow to import
+        from kschedctl.control_plane.autoscaling.cluster_autoscaler.discovery import discover  # slow to import
 
         assert api_state.session is not None
         groups = discover(settings, api_state.session.scheduler.configuration.version).groups.values()

@@ -12,12 +12,12 @@ from functools import cached_property
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads import Workload
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.crowding import Crowding
 from kschedctl.whatif.disruption.feasible_nodes import FeasibleNodes
 from kschedctl.whatif.disruption.narrowing import Layout, Narrowing
-from kschedctl.workloads import Workload
 
 
 class _Lesson(Struct):

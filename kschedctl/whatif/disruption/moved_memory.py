@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod_requests import MEMORY
 from kschedctl.objects.usage import PodUsage
-from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.usage import estimated_usage, input_store, sampled_pods
-from kschedctl.workloads import WorkloadKey
 
 
 class PodMemory(NamedTuple):

@@ -11,11 +11,11 @@ from functools import cached_property
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.volumes.attachments import may_attach
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.scheduler.cache.arrays import Ints, Mask
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.volumes.attachments import may_attach
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.conflicts import Conflicts
 from kschedctl.whatif.disruption.crowding import Crowding

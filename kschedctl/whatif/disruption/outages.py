@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.readiness import is_ready
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.losses import running_pods
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.changes import FailDomain
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.readiness import is_ready
 
 if TYPE_CHECKING:
     from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
 
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.plugins.resource_fast_path import ResourceTable
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.plugins.resource_fast_path import ResourceTable
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.simulator import Simulator

@@ -16,23 +16,30 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.runtime import Framework
+from kschedctl.control_plane.scheduler.framework.scoring import run_score_plugins
+from kschedctl.control_plane.scheduler.plugins.node_affinity import required_node_mask
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.workloads import Workload, replica_count, workload_key
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.deployment import is_rolling_update, resolve_fenceposts
+from kschedctl.control_plane.workloads.replacement_pods import is_replaced_after_termination
+from kschedctl.control_plane.workloads.replica_sets import expand_deployment, with_changed_template
+from kschedctl.control_plane.workloads.revisions import outdated_pods
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, pod_ordinal
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.runtime import Framework
-from kschedctl.scheduler.framework.scoring import run_score_plugins
-from kschedctl.scheduler.plugins.node_affinity import required_node_mask
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.scheduler.volumes.claims import claim_uses
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, selector_keys
 from kschedctl.simulation.drain_requests import DrainRequests
@@ -49,13 +56,6 @@ from kschedctl.whatif.disruption.feasible_nodes import (
 from kschedctl.whatif.disruption.lessons import ClusterLessons, Lessons
 from kschedctl.whatif.disruption.pending_rivals import CORDON, PendingRivals
 from kschedctl.whatif.orders import ENOUGH_SLACK
-from kschedctl.workloads import Workload, replica_count, workload_key
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
-from kschedctl.workloads.replacement_pods import is_replaced_after_termination
-from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
-from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 
 _INDEPENDENT_REPLICAS: Final = ("ReplicaSet", "ReplicationController", "Job")
 _MAX_CROWDING_PODS: Final = 250

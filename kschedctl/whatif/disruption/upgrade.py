@@ -10,6 +10,8 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -27,8 +29,6 @@ from kschedctl.whatif.disruption.control_plane import excludes_its_like
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 from kschedctl.whatif.simulate import SimulationSpec
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.workload import WorkloadKey
 
 
 class UpgradeStep(Struct, frozen=True):

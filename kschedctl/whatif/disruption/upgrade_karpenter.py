@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.karpenter.extended_resources import unexpected_resources
-from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
-from kschedctl.autoscaling.karpenter.resources import (
+from kschedctl.control_plane.autoscaling.karpenter.extended_resources import unexpected_resources
+from kschedctl.control_plane.autoscaling.karpenter.pod_batch import has_do_not_disrupt
+from kschedctl.control_plane.autoscaling.karpenter.resources import (
     NANOS_PER_UNIT,
     NODES,
     Amounts,
@@ -16,7 +16,7 @@ from kschedctl.autoscaling.karpenter.resources import (
     pod_request_amounts,
     sum_amounts,
 )
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node

@@ -9,7 +9,17 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, pinned_node
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.names import generated_names
+from kschedctl.control_plane.workloads.pod_template import pod_from_template
+from kschedctl.control_plane.workloads.release import ignored_hooks
+from kschedctl.control_plane.workloads.replica_sets import expand_deployment, expand_replicas
+from kschedctl.control_plane.workloads.stateful_set import desired_ordinals, expand_stateful_set
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.apps import (
     DaemonSet,
@@ -25,22 +35,12 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import is_placeholder
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
-from kschedctl.workloads.daemon_set import daemon_pod_spec, pinned_node
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.names import generated_names
-from kschedctl.workloads.pod_template import pod_from_template
-from kschedctl.workloads.release import ignored_hooks
-from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
-from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_set
 
 if TYPE_CHECKING:
     from kschedctl.sources.unknown_fields import UnknownField

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from kschedctl.control_plane.workloads import Workload
+from kschedctl.control_plane.workloads.references import ResolvedReference
+from kschedctl.control_plane.workloads.workload import key_of, pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
@@ -12,9 +15,6 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.wording import describe_command
 from kschedctl.simulation.records import Records, pvc_names
 from kschedctl.whatif.evaluation.references import named_object
-from kschedctl.workloads import Workload
-from kschedctl.workloads.references import ResolvedReference
-from kschedctl.workloads.workload import key_of, pod_template
 
 _Subject = PersistentVolumeClaim | PodDisruptionBudget
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.pod_requests import is_extended_resource
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.simulation.session import Session
 
 

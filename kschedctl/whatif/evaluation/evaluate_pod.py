@@ -7,19 +7,19 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import fargate_node, pin_to_fargate_node
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.mutation.fargate import fargate_node, pin_to_fargate_node
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.tracked_pod import BlockedDecision
-from kschedctl.workloads.controllers import is_recreated
 
 
 @contextmanager

@@ -9,16 +9,20 @@ from enum import StrEnum
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.group_summary import GroupSummary
+from kschedctl.control_plane.scheduler.framework.status import Code, Detail, Status
+from kschedctl.control_plane.scheduler.framework.versions import VersionBehavior
+from kschedctl.control_plane.scheduler.preemption.pdb_violations import count_pdb_disruptions
+from kschedctl.control_plane.scheduler.preemption.select_victims import lower_priority_pods
+from kschedctl.control_plane.scheduler.preemption.victim_order import (
+    PotentialVictims,
+    ranked_victims,
+    sort_by_importance,
+)
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.group_summary import GroupSummary
-from kschedctl.scheduler.framework.status import Code, Detail, Status
-from kschedctl.scheduler.framework.versions import VersionBehavior
-from kschedctl.scheduler.preemption.pdb_violations import count_pdb_disruptions
-from kschedctl.scheduler.preemption.select_victims import lower_priority_pods
-from kschedctl.scheduler.preemption.victim_order import PotentialVictims, ranked_victims, sort_by_importance
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade, simulate_cascade
 

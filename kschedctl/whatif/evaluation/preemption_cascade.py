@@ -8,16 +8,16 @@ from itertools import takewhile
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduling_cycle import nominated_candidate
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod
-from kschedctl.workloads.controllers import is_static_pod
 
 
 class VictimOutcome(StrEnum):

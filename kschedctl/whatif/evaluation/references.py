@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from difflib import get_close_matches
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, workload_key
+from kschedctl.control_plane.workloads.references import ResolvedReference, match_reference
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Service
 from kschedctl.objects.kind_names import find_kind
@@ -13,12 +17,8 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, workload_key
-from kschedctl.workloads.references import ResolvedReference, match_reference
-from kschedctl.workloads.workload import pod_template
 
 _MAX_NAMES = 3
 

@@ -8,9 +8,9 @@ from typing import Annotated, Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_capacity
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_capacity
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -67,7 +67,7 @@ def _node_pool_limit(api_state: ApiState, node_pool: NodePool) -> AutoscalerLimi
 
 def _node_group_limit(api_state: ApiState, nodes: Sequence[Node]) -> AutoscalerLimit | None:
     """Add up the pool's node groups, as far as the limits of the whole cluster allow."""
-    from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits
+    from kschedctl.control_plane.autoscaling.cluster_autoscaler.limits import cluster_limits
     from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler
 
     autoscaler = discover_autoscaler(api_state)

@@ -9,18 +9,18 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.pod import PodSpec
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import GrowingWorkload
 from kschedctl.whatif.own_nodes import node_demands
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def displace_placeholders(simulator: Simulator, growing: Iterable[GrowingWorkload]) -> None:

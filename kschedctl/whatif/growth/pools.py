@@ -9,6 +9,12 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.csi_nodes import NO_LIMIT
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.pod import Pod
@@ -16,15 +22,9 @@ from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.pool_names import pool_roles, pool_rows, worst_first
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
-from kschedctl.workloads.workload import WorkloadKey
 
 ATTACHMENTS: Final = "attachments:"
 """With the name of a CSI driver, the resource that stands for its attach limit."""

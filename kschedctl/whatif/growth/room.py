@@ -16,17 +16,17 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.volumes.unscheduled_claims import pvc_names
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.arrays import Ints, Mask
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage
 from kschedctl.whatif.growth.pools import ATTACHMENTS, free_by_node, pods_on, pool_usage
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.daemon_set import matches_node
 
 _NODES_PER_POD_IN_STEP: Final = 32
 """A large pool takes several pods in each step, so that the number of steps does not grow with it."""

@@ -14,9 +14,10 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.rejection_cause import POD_CONFLICTS, SHORTAGES, CauseCode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -32,7 +33,6 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.room import current_rejections, sole_causes
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads.workload import WorkloadKey
 
 T = TypeVar("T")
 

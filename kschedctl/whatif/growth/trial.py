@@ -8,11 +8,12 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.apiserver.request import Refused
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.apiserver.request import Refused
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.workload import WorkloadKey, workload_key
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.wording import Wording
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
@@ -21,7 +22,6 @@ from kschedctl.whatif.changes.growth import Grow, GrowingWorkload
 from kschedctl.whatif.growth.placeholders import displace_placeholders
 from kschedctl.whatif.node_planning.own_node_types import one_node_of_each_type
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads.workload import WorkloadKey, workload_key
 
 Demands = Sequence[tuple[GrowingWorkload, float]]
 """Workloads, each with its growth in percent."""

@@ -11,17 +11,17 @@ import numpy as np
 from msgspec import Struct
 from numpy.typing import NDArray
 
+from kschedctl.control_plane.scheduler.cache.arrays import Mask
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.beyond_help import is_pinned
 from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.growth.limits import autoscaler_limit
 from kschedctl.whatif.growth.pools import HIGH_SHARE, PER_NODE_KINDS, MeasuredPool, pods_on
 from kschedctl.whatif.own_nodes import node_demands
-from kschedctl.workloads.workload import WorkloadKey
 
 _NODE_RESOURCES: Final = ("cpu", "memory", PODS)
 """A node whose accelerators are all in use is working as intended."""

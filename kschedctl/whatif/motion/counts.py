@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.quota import STORED_PODS, is_pod_entry, total_usage
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.quota import STORED_PODS, is_pod_entry, total_usage
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.dra import DeviceClass

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.release import is_hook
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.timing import Timing
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.release import is_hook
 
 
 def timing_of(release: ManifestSet) -> Timing:

@@ -10,6 +10,12 @@ from typing import ClassVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
+from kschedctl.control_plane.workloads.readiness import is_ready, revision_of
+from kschedctl.control_plane.workloads.replacement_pods import is_replaced_after_termination
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget
 from kschedctl.objects.events import CoreEvent
@@ -17,7 +23,6 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.objects.taint_roles import is_status_taint
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import delete_workload
 from kschedctl.simulation.exported_objects import with_current_size
@@ -39,11 +44,6 @@ from kschedctl.whatif.motion.under_way import Motion, MotionKind, is_held
 from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.whatif.waiting_pods import KeepPlaces
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
-from kschedctl.workloads.readiness import is_ready, revision_of
-from kschedctl.workloads.replacement_pods import is_replaced_after_termination
-from kschedctl.workloads.workload import key_of
 
 
 @dataclass(frozen=True)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.workload import key_of, user_facing_key
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -13,8 +15,6 @@ from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Cordon, LabelNodes, TaintNodes
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_nodes, find_object_or_none
 from kschedctl.whatif.motion.under_way import Motion, MotionKind
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.workload import key_of, user_facing_key
 
 
 class QuestionTargets:

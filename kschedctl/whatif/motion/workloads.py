@@ -7,6 +7,15 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.daemon_set import GENERATION_ANNOTATION, GENERATION_LABEL
+from kschedctl.control_plane.workloads.deployment import is_rolling_update
+from kschedctl.control_plane.workloads.paused_deployments import is_paused
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_sets import is_same_template, replica_set_error
+from kschedctl.control_plane.workloads.revisions import outdated_pods
+from kschedctl.control_plane.workloads.stateful_set import replicas_among
+from kschedctl.control_plane.workloads.workload import is_status_outdated, uses_on_delete_strategy
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
@@ -16,15 +25,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.missing_pods import desired_count
 from kschedctl.whatif.unstarted_pods import unsimulated_refusals
-from kschedctl.workloads import Workload, WorkloadKey, workload_key
-from kschedctl.workloads.daemon_set import GENERATION_ANNOTATION, GENERATION_LABEL
-from kschedctl.workloads.deployment import is_rolling_update
-from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_sets import is_same_template, replica_set_error
-from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import replicas_among
-from kschedctl.workloads.workload import is_status_outdated, uses_on_delete_strategy
 
 if TYPE_CHECKING:
     from kschedctl.whatif.contradictions import Contradictions

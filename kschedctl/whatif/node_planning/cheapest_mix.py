@@ -16,14 +16,16 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
-from kschedctl.autoscaling.results import NoScaleUpCode
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.autoscaling.results import NoScaleUpCode
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.release import Release
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cache.arrays import Floats, Ints
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
@@ -43,8 +45,6 @@ from kschedctl.whatif.node_planning.order_margin import (
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.node_planning.type_preferences import fewest_types, node_size_ranks
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.release import Release
 
 _NO_DEFICIT: Final = (0, 0)
 _TOLERANCE: Final = 1e-5

@@ -11,7 +11,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import (
     CostBound,
     PackingProblem,

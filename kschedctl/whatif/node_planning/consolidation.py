@@ -12,14 +12,14 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
-from kschedctl.autoscaling.instance_types.estimates import has_size_of
-from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.autoscaling.instance_types.estimates import has_size_of
+from kschedctl.control_plane.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector

@@ -7,12 +7,13 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.replacement import replacement_pod, running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
@@ -22,7 +23,6 @@ from kschedctl.whatif.node_planning.node_fit import (
     usable_capacity,
     usable_nodes_by_kind,
 )
-from kschedctl.workloads.controllers import is_recreated
 
 
 class KeptNodesBound(Struct, frozen=True):

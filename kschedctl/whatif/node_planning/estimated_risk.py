@@ -15,17 +15,17 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.workloads import replica_count
+from kschedctl.control_plane.workloads.deployment import is_rolling_update, resolve_fenceposts
 from kschedctl.objects.apps import Deployment
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.node_planning.consolidation_bound import movable_pods
 from kschedctl.whatif.node_planning.packing_model import NO_NODE, Packing, PackingModel, true_cells
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
-from kschedctl.workloads import replica_count
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
 
 MAX_NODES_WITHOUT_MODEL: Final = 10
 """Up to this size, a search can simulate each of its steps, and single pods decide more than arithmetic does."""

@@ -9,7 +9,7 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, meets_requirements
 from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast
 

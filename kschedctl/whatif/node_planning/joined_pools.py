@@ -12,8 +12,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.control_plane.scheduler.cache.mutation.platform_admission import detect_platform
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.node_pools import node_pool
@@ -24,8 +27,6 @@ from kschedctl.objects.well_known import ARCH
 from kschedctl.observer import Observer
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.node_types import RESERVATIONS
-from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
-from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL, pool_members, pool_rows
@@ -34,7 +35,6 @@ from kschedctl.whatif.changes.pool_types import PoolTypes, architecture
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog
 from kschedctl.whatif.own_nodes import NodeDemands, node_demands
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 
 class _JoinablePool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Final
 
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 _NAME_BY_CODE: Final = {

@@ -13,8 +13,8 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
 from kschedctl.errors import UsageError
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
 
 _MAX_BRANCHES: Final = 200
 """Limit the search by branch count, not by time, so that every machine gets the same result."""

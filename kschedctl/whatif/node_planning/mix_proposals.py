@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, meets_requirements
 
 _EPSILON: Final = 1e-9

@@ -11,9 +11,10 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -25,7 +26,6 @@ from kschedctl.whatif.orders import Course, OrderComparison, Question, attempts,
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import LossJudge, fatal_again, fatal_failures
 from kschedctl.whatif.simulate import SimulationResult, simulate
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_FATAL_NODES: Final = 8
 

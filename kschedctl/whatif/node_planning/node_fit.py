@@ -7,16 +7,16 @@ from collections.abc import Sequence
 import numpy as np
 from msgspec import json
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.evaluation import evaluate_filters
+from kschedctl.control_plane.scheduler.framework.plugin_spec import Reads
+from kschedctl.control_plane.scheduler.framework.status import Code
+from kschedctl.control_plane.scheduler.plugins.node_declared_features import required_features
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.evaluation import evaluate_filters
-from kschedctl.scheduler.framework.plugin_spec import Reads
-from kschedctl.scheduler.framework.status import Code
-from kschedctl.scheduler.plugins.node_declared_features import required_features
 from kschedctl.simulation.session import Session, as_unbound
 
 _TOPOLOGY_PLUGINS = ("PodTopologySpread", "VolumeBinding", "VolumeZone")

@@ -8,11 +8,11 @@ from typing import BinaryIO
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.instance_types.catalogue import catalogue_schema
-from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile, load_instance_types
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import Offering
-from kschedctl.autoscaling.instance_types.new_node import build_node, node_name
+from kschedctl.control_plane.autoscaling.instance_types.catalogue import catalogue_schema
+from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile, load_instance_types
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.autoscaling.instance_types.model import Offering
+from kschedctl.control_plane.autoscaling.instance_types.new_node import build_node, node_name
 from kschedctl.errors import Place
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import ZONE

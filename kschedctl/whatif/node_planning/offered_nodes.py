@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.objects.node import Node
 from kschedctl.simulation.agents.new_nodes import as_booted
 from kschedctl.simulation.api_state import ApiState

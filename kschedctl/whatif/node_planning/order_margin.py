@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from kschedctl.scheduler.cache.arrays import Floats, Ints
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 from kschedctl.whatif.node_planning.mix_proposals import remaining_node_allowance

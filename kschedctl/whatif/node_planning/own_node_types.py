@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.errors import Place
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
@@ -19,7 +20,6 @@ from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import is_fault_domain
-from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.whatif.node_planning.shared_faults import shared_faults

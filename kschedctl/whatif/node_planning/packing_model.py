@@ -15,14 +15,14 @@ from typing import Final, NamedTuple, TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS

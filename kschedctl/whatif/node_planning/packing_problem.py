@@ -9,15 +9,19 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Mask
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.controllers import is_recreated, is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import daemon_pod_spec, expand_daemon_set, pinned_node, should_run_on
+from kschedctl.control_plane.workloads.release import is_hook
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.arrays import Floats, Mask
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.agents.new_nodes import as_booted
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.new_pods import NewPods
@@ -38,10 +42,6 @@ from kschedctl.whatif.node_planning.node_fit import (
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast, QueuedPods, ScoringPreferences
 from kschedctl.whatif.simulate import SimulationSpec, build_api_state
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.controllers import is_recreated, is_static_pod
-from kschedctl.workloads.daemon_set import daemon_pod_spec, expand_daemon_set, pinned_node, should_run_on
-from kschedctl.workloads.release import is_hook
 
 
 class NodeTypeInZone(Struct, frozen=True):

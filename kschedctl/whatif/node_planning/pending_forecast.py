@@ -13,13 +13,17 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.resource_index import CPU, MEMORY
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import (
+    DO_NOT_SCHEDULE,
+    SCHEDULE_ANYWAY,
+    ConstraintBuilder,
+)
 from kschedctl.objects.selectors import SelectorError
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY, ConstraintBuilder
 from kschedctl.simulation.session import Session
 
 _FIT_PLUGIN: Final = "NodeResourcesFit"

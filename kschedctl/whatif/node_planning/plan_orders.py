@@ -14,9 +14,10 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel.forks import forked_map
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.cuts import Cut, OrderBudget
@@ -28,7 +29,6 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WorkloadKey
 
 _ORDERS: Final = 12
 _CYCLES_PER_RESTART: Final = 4

@@ -10,6 +10,8 @@ from collections.abc import Collection, Container, Iterable
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.simulation.simulator import Simulator
@@ -20,8 +22,6 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, most_lost_pods
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
 
 def present_tolerance(losses: PresentLosses) -> FailureTolerance:

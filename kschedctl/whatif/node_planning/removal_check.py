@@ -8,13 +8,13 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import SILENT, Observer
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session

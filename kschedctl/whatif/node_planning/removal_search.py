@@ -8,11 +8,12 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.control_plane.scheduler.cache.arrays import Mask
+from kschedctl.control_plane.scheduler.cache.resource_index import CPU
+from kschedctl.control_plane.workloads.controllers import is_recreated
 from kschedctl.observer import Observer
 from kschedctl.products.pod_controllers import belongs_to_node
-from kschedctl.scheduler.cache.arrays import Mask
-from kschedctl.scheduler.cache.resource_index import CPU
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -26,7 +27,6 @@ from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepRea
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_again, fatal_failures
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
-from kschedctl.workloads.controllers import is_recreated
 
 SEARCH_LIMIT_REACHED: Final = KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 _PRICE_EPSILON: Final = 1e-9

@@ -10,14 +10,19 @@ from itertools import chain, compress, takewhile
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.estimates import Bound
+from kschedctl.control_plane.autoscaling.instance_types.estimates import Bound
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.daemon_set import matches_node
+from kschedctl.control_plane.workloads.uneven_labels import selected_label_keys
+from kschedctl.control_plane.workloads.workload import is_scaled_to_zero, pod_template
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.order import EventOrder
@@ -37,11 +42,6 @@ from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
 from kschedctl.whatif.orders import Attempt, Question, attempts, describe_unscheduled
 from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import Workload, WorkloadKey, workload_key
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.daemon_set import matches_node
-from kschedctl.workloads.uneven_labels import selected_label_keys
-from kschedctl.workloads.workload import is_scaled_to_zero, pod_template
 
 
 class PoolProblem(Struct, frozen=True):

@@ -16,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.observer import Observer
@@ -29,7 +30,6 @@ from kschedctl.whatif.node_planning.replacement_check import PoolProblem
 from kschedctl.whatif.node_planning.survival_check import SurvivalCheck
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MIN_COMPARED_TYPES: Final = 10
 """Beyond these, a type is simulated only if it could be the best."""

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom
@@ -16,7 +17,6 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WorkloadKey
 
 DEFAULT_MAX_TRIALS: Final = 200
 

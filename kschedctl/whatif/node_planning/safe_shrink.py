@@ -6,10 +6,11 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.pool_names import UNNAMED_POOL
 from kschedctl.whatif.changes.targets import find_nodes
@@ -29,7 +30,6 @@ from kschedctl.whatif.own_nodes import is_system_node
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_failures
 from kschedctl.whatif.risks.new_risks import PresentLosses, RestartCheck
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def overfull_pools(losses: PresentLosses) -> dict[str, set[WorkloadKey]]:

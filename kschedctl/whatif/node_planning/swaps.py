@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from math import inf
 from typing import Final
 
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.daemon_set import matches_node
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.node import Node, allocatable_of
 from kschedctl.objects.pod import PodSpec
@@ -21,8 +23,6 @@ from kschedctl.simulation.pool_move import PoolMove
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.pool_nodes import zone_of
 from kschedctl.whatif.changes.pool_types import PoolType, architecture
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.daemon_set import matches_node
 
 _EQUAL_MEMORY: Final = 0.99
 """Machines of one size differ in what their firmware and kernel take."""

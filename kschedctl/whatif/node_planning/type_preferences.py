@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from kschedctl.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.autoscaling.instance_types.labels import ClusterLabels
+from kschedctl.control_plane.scheduler.cache.arrays import Floats
+from kschedctl.control_plane.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import ARCH
-from kschedctl.scheduler.cache.arrays import Floats
-from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem
 
 

@@ -9,12 +9,13 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.control_plane.workloads.controllers import is_recreated, is_static_pod
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.taint_roles import CONTROL_PLANE_ROLES, SYSTEM_POOL_TAINT
-from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node, uses_local_volume
 from kschedctl.simulation.drain_requests import DrainRequests
@@ -25,7 +26,6 @@ from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.own_nodes import own_nodes
 from kschedctl.whatif.unmet_demands import unmet_demands
-from kschedctl.workloads.controllers import is_recreated, is_static_pod
 
 
 class KeepReasonCode(StrEnum):

@@ -10,13 +10,13 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import EditObjection
+from kschedctl.control_plane.workloads.running_resources import RunningResources
 from kschedctl.products.operator_behavior import OperatorBehavior, operator_behavior
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.untyped_data import mapping_at, value_at
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import EditObjection
-from kschedctl.workloads.running_resources import RunningResources
 
 
 class Leaf(NamedTuple):

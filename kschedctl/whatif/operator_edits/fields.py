@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.errors import InputError
 from kschedctl.objects.references import stored_form
 from kschedctl.products.operator_behavior import COMMON_EDITS, STORAGE_FIELDS
@@ -18,7 +19,6 @@ from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.operators.rows import KindRows
 from kschedctl.sources.untyped_data import scalars_in, value_at
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
-from kschedctl.workloads.workload import pod_template
 
 _PRINTABLE: Final = re.compile(r"\d{1,6}(\.\d+)*([A-Za-z]{1,2})?|True|False")
 """Other values may be credentials."""

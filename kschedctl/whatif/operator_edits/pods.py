@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.running_resources import main_container, own_tolerations
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
@@ -15,7 +16,6 @@ from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.untyped_data import mapping_at, scalars_in
 from kschedctl.whatif.operator_edits.edit import ResourceEdit
-from kschedctl.workloads.running_resources import main_container, own_tolerations
 
 _SIDES: Final = ("requests", "limits")
 _LISTS: Final = ("containers", "initContainers")

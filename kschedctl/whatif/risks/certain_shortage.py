@@ -12,19 +12,19 @@ from typing import NamedTuple
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Mask
+from kschedctl.control_plane.scheduler.cache.pod_class import PodClass
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.placeholder_pods import is_placeholder
-from kschedctl.scheduler.cache.arrays import Floats, Mask
-from kschedctl.scheduler.cache.pod_class import PodClass
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.conflicts import excludes_others
 from kschedctl.whatif.disruption.pending_rivals import CORDON
 from kschedctl.whatif.risks.contest import SharedShortage, Stake
 from kschedctl.whatif.risks.shortage_sizes import ShortageMeter, ShortageSize
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 
 
 class CertainShortage(NamedTuple):

@@ -16,12 +16,14 @@ import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.arrays import Floats, Ints, Mask
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.plugins import spread_counts
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.plugins import spread_counts
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.disruption.conflicts import Conflicts
@@ -30,8 +32,6 @@ from kschedctl.whatif.disruption.feasible_nodes import feasible_nodes
 from kschedctl.whatif.risks.returning_victims import surely_rescheduled
 from kschedctl.whatif.risks.rivalry import has_races_beyond_nodes
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _FIT_PLUGIN: Final = "NodeResourcesFit"
 

@@ -10,7 +10,12 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, Refused, Verb
+from kschedctl.control_plane.apiserver.request import SCHEDULER, AdmissionRequest, Refused, Verb
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import Workload, WorkloadKey, daemon_set_update
+from kschedctl.control_plane.workloads.paused_deployments import is_paused
+from kschedctl.control_plane.workloads.replica_sets import expand_deployment, with_changed_template
+from kschedctl.control_plane.workloads.workload import is_scaled_to_zero, uses_on_delete_strategy
 from kschedctl.objects.apps import (
     CronJob,
     DaemonSet,
@@ -22,7 +27,6 @@ from kschedctl.objects.apps import (
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.controllers.controller import Controller
@@ -39,10 +43,6 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update
-from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
-from kschedctl.workloads.workload import is_scaled_to_zero, uses_on_delete_strategy
 
 _RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 

@@ -7,9 +7,10 @@ from collections.abc import Container, Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.admission.quota import STORED_PODS
-from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.admission.quota import STORED_PODS
+from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever
 from kschedctl.simulation.scheduler.loop import ReportingOptions
@@ -18,7 +19,6 @@ from kschedctl.whatif.risks.disruption import FailureUnit
 from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.risks.loss_judge import fatal_again
 from kschedctl.whatif.risks.loss_simulator import possible_losses
-from kschedctl.workloads.workload import WorkloadKey
 
 
 def fatal_only_if_unreachable(

@@ -9,11 +9,11 @@ from typing import Final, Generic, TypeAlias, TypeVar, get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.risks.contest import SharedShortage, Stake
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind, Likelihood, RiskEffect
 from kschedctl.whatif.risks.shortage_sizes import ShortageSize
-from kschedctl.workloads import WorkloadKey
 
 T = TypeVar("T")
 

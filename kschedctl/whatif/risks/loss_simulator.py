@@ -26,7 +26,7 @@ from kschedctl.whatif.room import shortages_by_pod
 from kschedctl.whatif.simulate import SimulationResult
 
 if TYPE_CHECKING:
-    from kschedctl.admission.admitted_pod import AdmittedPod
+    from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
 
 MAX_LOSSES: Final = 20_000
 

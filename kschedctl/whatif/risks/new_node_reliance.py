@@ -9,8 +9,8 @@ from collections import Counter
 
 from msgspec import Struct
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.autoscaling.results import NewNode
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.autoscaling.results import NewNode
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS
 from kschedctl.simulation.simulator import Simulator

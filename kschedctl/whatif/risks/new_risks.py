@@ -11,6 +11,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import daemon_set_update
+from kschedctl.control_plane.workloads.paused_deployments import is_paused
+from kschedctl.control_plane.workloads.workload import WorkloadKey
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
@@ -31,9 +34,6 @@ from kschedctl.whatif.risks.likelihood import RiskImpact
 from kschedctl.whatif.risks.loss_judge import LossJudge, fatal_failures
 from kschedctl.whatif.risks.search import RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import daemon_set_update
-from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.workload import WorkloadKey
 
 _RESTARTS: Final = (DisruptionKind.ROLLOUT, DisruptionKind.POD_DELETION)
 

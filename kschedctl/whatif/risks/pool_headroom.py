@@ -7,14 +7,14 @@ from collections.abc import Iterator
 import numpy as np
 from msgspec import Struct
 
-from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.whatif.changes.pool_names import pool_rows
 from kschedctl.whatif.changes.utilization import (
     PODS,
     ResourceUsage,
     Utilization,
 )
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
 class PoolResource(Struct, frozen=True):

@@ -8,12 +8,12 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.crowding import Crowd, Crowding
 from kschedctl.whatif.disruption.feasible_nodes import feasible_nodes
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 PodCounts = Sequence[tuple[PodRecord, int]]
 """Kinds of pod, each with how many of them may need a node."""

@@ -6,11 +6,11 @@ from collections.abc import Collection, Sequence
 
 import numpy as np
 
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.control_plane.scheduler.volumes.claims import claim_uses
 from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
-from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.whatif.orders import is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult

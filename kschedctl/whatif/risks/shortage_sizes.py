@@ -8,6 +8,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
@@ -18,7 +19,6 @@ from kschedctl.whatif.reach import NodeGroups
 from kschedctl.whatif.risks.disruption import Disruption, FailureUnit, failure_domains
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.room import requests_of
-from kschedctl.workloads import WorkloadKey
 
 
 class ShortageSize(Struct, frozen=True):

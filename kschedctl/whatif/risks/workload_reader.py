@@ -9,6 +9,7 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.risks.contest import Contest, Stake
@@ -18,7 +19,6 @@ from kschedctl.whatif.risks.likelihood import RiskImpact, ShortageImpacts, effec
 from kschedctl.whatif.risks.loss_judge import is_failure
 from kschedctl.whatif.risks.shortage_sizes import ShortageMeter
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 T = TypeVar("T")
 

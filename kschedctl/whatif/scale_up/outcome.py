@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.results import NoScaleUpCode, ScaleUp
-from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.autoscaling.results import NoScaleUpCode, ScaleUp
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
 

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import AutoscalerName, PoolLimit, pool_title
-from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, PoolLimit, pool_title
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES

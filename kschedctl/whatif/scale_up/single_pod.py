@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.autoscaling.settings import AutoscalingSettings
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.group_cycle import pending_members
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_group

@@ -7,13 +7,13 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, OMITTED, ExpectationResult, Violation, limited
-from kschedctl.workloads import WorkloadKey
 
 
 def compare_amounts(violation: Violation, earlier: Iterable[Violation]) -> Literal["new", "worse", "existing"]:

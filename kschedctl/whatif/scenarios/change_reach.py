@@ -11,7 +11,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, RuntimeClass
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import object_key
@@ -25,8 +27,6 @@ from kschedctl.whatif.reach import NodeGroups, required_pod_affinity
 from kschedctl.whatif.replica_nodes import ReplicaNodes
 from kschedctl.whatif.scenarios.changed_rules import changes_policy_parameters
 from kschedctl.whatif.scenarios.impact import Impact
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
 class ChangeReach:

@@ -6,15 +6,15 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.apiserver.plugins.registry import PLUGINS
+from kschedctl.control_plane.apiserver.plugins.registry import PLUGINS
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.manifest_set import names_of
+from kschedctl.control_plane.workloads.same_settings import has_same_settings
 from kschedctl.objects.admission_policies import MutatingAdmissionPolicy, ValidatingAdmissionPolicy
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.pod import Pod
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.manifest_set import names_of
-from kschedctl.workloads.same_settings import has_same_settings
 
 _EVERYWHERE: Final = ""
 

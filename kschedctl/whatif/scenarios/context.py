@@ -8,12 +8,15 @@ from functools import cached_property
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.pod_template import template_path
 from kschedctl.objects.node import is_unreachable
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.wording import Wording
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
@@ -22,9 +25,6 @@ from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, Violation
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.pod_template import template_path
 
 
 class ScenarioInputs(Struct, frozen=True):

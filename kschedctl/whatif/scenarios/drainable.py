@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
@@ -27,7 +28,6 @@ from kschedctl.whatif.scenarios.registry import ExpectationType, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, workload_key
 
 _MAX_NAMES = 4
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
@@ -9,7 +10,6 @@ from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.manifest_set import ManifestSet
 
 NO_MANIFESTS = ManifestSet()
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.workload import workload_key
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.phrases import plural
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
@@ -31,7 +32,6 @@ from kschedctl.whatif.scenarios.check_results import (
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads.workload import workload_key
 
 
 def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[ExpectationResult]:

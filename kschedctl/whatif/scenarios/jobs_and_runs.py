@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.passing_work import MAX_SHORT_SECONDS, is_short_job
@@ -14,7 +15,6 @@ from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, workload_key
 
 SPARE_CAPACITY_RULES: Final = (
     ExpectationRule.SURVIVES,

@@ -7,10 +7,10 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import join_with_or
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.own_nodes import is_in_service, own_nodes

@@ -12,7 +12,11 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import asdict, astuple, replace
 
-from kschedctl.admission.quota import is_pod_entry
+from kschedctl.control_plane.admission.quota import is_pod_entry
+from kschedctl.control_plane.scheduler.cycle.options import Sampling
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.objects.admission_policies import MutatingAdmissionPolicy, ValidatingAdmissionPolicy
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import ResourceQuota
@@ -20,15 +24,11 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
-from kschedctl.scheduler.cycle.options import Sampling
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.quota import QuotaEntry
 from kschedctl.simulation.session import Session
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import key_of
 
 _POLICY_KINDS: Final = (ValidatingAdmissionPolicy, MutatingAdmissionPolicy)
 _READ_SEPARATELY: Final = frozenset(

@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec import Struct, field
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.node import Node
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
@@ -30,7 +31,6 @@ from kschedctl.whatif.scenarios.change_reach import ChangeReach
 from kschedctl.whatif.scenarios.shared_trials import KnownTrials
 from kschedctl.whatif.scenarios.values import LimitedPool
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 LostUnits: TypeAlias = tuple[str, ...]
 """The nodes or zones that fail together."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
 from kschedctl.objects.kinds import is_upstream_group, kind_of
 from kschedctl.objects.phrases import as_sentence, join_with_or
 from kschedctl.objects.wording import Wording
@@ -13,8 +15,6 @@ from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violatio
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
-from kschedctl.workloads import WORKLOAD_TYPES, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def check_unknown_fields(manifest_set: ManifestSet) -> ExpectationResult:

@@ -9,7 +9,11 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_recreated
+from kschedctl.control_plane.workloads.deployment import is_rolling_update, resolve_fenceposts
+from kschedctl.control_plane.workloads.replica_sets import expand_deployment, with_changed_template
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Node
@@ -38,10 +42,6 @@ from kschedctl.whatif.scenarios.loss_obstacles import LossObstacle, loss_obstacl
 from kschedctl.whatif.scenarios.loss_trials import LossHarm, LossMeasurement, LossTrials, LostUnits, ResourceShortage
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
-from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
-from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
 
 MAX_PODS: Final = 3_000
 """Each kind of failure reschedules every pod once, so larger clusters must ask for it with `survives`."""

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import AutoscalerName, pool_title
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.wording import Wording

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.phrases import plural
@@ -29,7 +30,6 @@ from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema, o
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import CostExpectation, Expectations, NodesNeededExpectation
 from kschedctl.whatif.simulate import SimulationResult, simulate
-from kschedctl.workloads import WorkloadKey
 
 __all__ = ["ScenarioInputs", "check_cost", "check_nodes_needed", "with_files_loaded"]
 

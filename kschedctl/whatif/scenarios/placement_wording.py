@@ -6,14 +6,14 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.replica_sets import HASH_LABEL
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.objects.wording import Wording
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.scenarios.values import SpreadExpectation
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _SINGLE_LABEL: Final = re.compile(r"([\w./-]+)==?([\w.-]+)")
 

@@ -6,18 +6,18 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane, unschedulable_reason
 from kschedctl.whatif.replica_nodes import ReplicaNodes, one_per_controller
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.values import LimitedPool
-from kschedctl.workloads import WORKLOAD_TYPES, Workload
-from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.workload import pod_template
 
 
 def release_pools(context: CheckContext) -> tuple[dict[LimitedPool, list[str]], bool]:

@@ -12,10 +12,17 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.admission.quota import QuotaShortage, matches_scopes, missing_required_resources
-from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.control_plane.admission.quota import QuotaShortage, matches_scopes, missing_required_resources
+from kschedctl.control_plane.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.control_plane.workloads.generated_claims import ephemeral_claim
+from kschedctl.control_plane.workloads.job import idle_reason
+from kschedctl.control_plane.workloads.release import is_hook
+from kschedctl.control_plane.workloads.replacement_pods import template_node_name
+from kschedctl.control_plane.workloads.workload import key_of, pod_template, user_facing_key
 from kschedctl.objects.apps import CronJob, DaemonSet, Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs
@@ -32,13 +39,6 @@ from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
-from kschedctl.workloads.generated_claims import ephemeral_claim
-from kschedctl.workloads.job import idle_reason
-from kschedctl.workloads.release import is_hook
-from kschedctl.workloads.replacement_pods import template_node_name
-from kschedctl.workloads.workload import key_of, pod_template, user_facing_key
 
 _POD_SECURITY: Final = "pod-security"
 _SECURITY_RANKS: Final = {"baseline": 1, "restricted": 2}

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
@@ -20,7 +21,6 @@ from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult,
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType, integer_schema, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
-from kschedctl.workloads import WorkloadKey
 
 
 def _check(expectation: tuple[int, int, FailMode, bool], context: CheckContext) -> Iterator[ExpectationResult]:

@@ -7,9 +7,9 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.status import Status
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.status import Status
 
 
 class NodesAlike(Struct, frozen=True):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.whatif.transaction.diagnosis import Diagnosis
 
 

@@ -12,13 +12,13 @@ from typing import Any, Self
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodStatus
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.replacement import replacement_pod

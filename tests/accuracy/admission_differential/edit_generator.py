@@ -4,7 +4,7 @@ import copy
 import json
 import random
 
-from kschedctl.admission.validation.value_types import without_unknown_fields
+from kschedctl.control_plane.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.strategic_merge import merge_key
 from tests.accuracy.admission_differential.generator import generate

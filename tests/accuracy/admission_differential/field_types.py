@@ -4,7 +4,7 @@ import argparse
 import json
 from pathlib import Path
 
-from kschedctl.admission.validation.value_types import TABLE_PATH
+from kschedctl.control_plane.admission.validation.value_types import TABLE_PATH
 
 _SCALARS = {"Quantity": "Quantity", "IntOrString": "IntOrString", "Time": "string", "MicroTime": "string"}
 _UNCHECKED_GROUPS = ("apiextensions.k8s.io", "authentication.k8s.io", "authorization.k8s.io")

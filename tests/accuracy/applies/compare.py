@@ -4,7 +4,7 @@ import json
 from collections import Counter
 
 import kschedctl
-from kschedctl.admission.stored_form import stored_form
+from kschedctl.control_plane.admission.stored_form import stored_form
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.template_digest import normalized
 from kschedctl.operations.shared.inputs.manifests import read_manifests

@@ -8,8 +8,8 @@ import pytest
 import typer
 
 from commands.drain import app
-from kschedctl.apiserver.plugins.registry import PLUGINS
-from kschedctl.findings.registry import all_checks
+from kschedctl.control_plane.apiserver.plugins.registry import PLUGINS
+from kschedctl.diagnosis.findings.registry import all_checks
 from tests.accuracy.inventory.lists import INVENTORY, RECORDED, classified, entries, pod_fields
 
 ROWS = [row for rows in INVENTORY.values() for row in rows]

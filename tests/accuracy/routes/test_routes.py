@@ -7,7 +7,7 @@ from pkgutil import walk_packages
 import pytest
 
 from kschedctl import whatif
-from kschedctl.apiserver.plugins.registry import PLUGINS
+from kschedctl.control_plane.apiserver.plugins.registry import PLUGINS
 from kschedctl.whatif.changes.changes import Change
 from tests.accuracy.inventory.lists import INVENTORY, entries
 from tests.accuracy.routes import matrix, records, toy_plugin

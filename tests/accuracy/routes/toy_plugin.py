@@ -1,7 +1,7 @@
 """An admission plugin in one file. Listing it in `PLUGINS` is all that it needs."""
 
-from kschedctl.admission.rejection import RuleViolation
-from kschedctl.apiserver.plugin import AdmissionPlugin
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.apiserver.plugin import AdmissionPlugin
 
 MESSAGE = "closed for the holidays"
 

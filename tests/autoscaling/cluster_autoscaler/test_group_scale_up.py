@@ -8,7 +8,7 @@ from random import Random
 import pytest
 import yaml
 
-from kschedctl.autoscaling.cluster_autoscaler import scale_up
+from kschedctl.control_plane.autoscaling.cluster_autoscaler import scale_up
 from kschedctl.simulation.controllers import node_boot
 from kschedctl.sources.snapshot import API_VERSION, KIND
 from tests.support import cli

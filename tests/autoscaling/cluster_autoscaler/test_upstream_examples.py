@@ -5,23 +5,23 @@ from collections import Counter
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.autoscaling.cluster_autoscaler.balancing import (
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.balancing import (
     GroupSize,
     TemplateNodeInfo,
     are_nodes_similar,
     balance_scale_up,
     headroom,
 )
-from kschedctl.autoscaling.cluster_autoscaler.candidates import not_triggered_message
-from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate_nodes
-from kschedctl.autoscaling.cluster_autoscaler.expanders import best_options, wasted_fraction
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
-from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
-from kschedctl.autoscaling.cluster_autoscaler.scale_up import ScaleUpRound
-from kschedctl.autoscaling.results import AutoscalerName, NewNode
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.candidates import not_triggered_message
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.estimator import estimate_nodes
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.expanders import best_options, wasted_fraction
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.pending_pods import is_expendable
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.scale_up import ScaleUpRound
+from kschedctl.control_plane.autoscaling.results import AutoscalerName, NewNode
+from kschedctl.control_plane.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
-from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules

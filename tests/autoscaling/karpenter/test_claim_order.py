@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from kschedctl.autoscaling.karpenter.claim_order import ClaimOrder
+from kschedctl.control_plane.autoscaling.karpenter.claim_order import ClaimOrder
 from kschedctl.objects.go_sort import go_sort
 
 

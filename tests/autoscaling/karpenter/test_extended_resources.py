@@ -5,8 +5,8 @@ import shlex
 
 import pytest
 
-from kschedctl.autoscaling.instance_types.aws import EFA
-from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
+from kschedctl.control_plane.autoscaling.instance_types.aws import EFA
+from kschedctl.control_plane.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from tests.support import cli
 from tests.support import manifests as m

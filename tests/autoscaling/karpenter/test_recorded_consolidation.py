@@ -12,8 +12,8 @@ import msgspec
 import pytest
 
 from kschedctl import Cluster
-from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
-from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTypes
+from kschedctl.control_plane.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+from kschedctl.control_plane.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
 from kschedctl.whatif.simulate import SimulationSpec
 from tests.support import manifests as m

@@ -30,7 +30,7 @@ def test_every_command_that_reads_a_cluster_is_asked():
 
 
 def test_error_in_the_search_for_fixes_is_a_problem(monkeypatch):
-    monkeypatch.setattr("kschedctl.advice.search.loop._Search.__init__", None)
+    monkeypatch.setattr("kschedctl.diagnosis.advice.search.loop._Search.__init__", None)
 
     assert any(run_seed(seed, bundled_groups()).problems for seed in range(len(QUESTIONS)))
 

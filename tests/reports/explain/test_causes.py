@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.reports.simulate.pending_inspection import Inspector
-from kschedctl.scheduler.framework.rejection_cause import Cause
 from tests.support.builders import HOST, decide, node, pod, session
 
 PORT = [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]

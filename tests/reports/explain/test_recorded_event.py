@@ -3,10 +3,10 @@
 import msgspec
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.objects.pod import Pod
 from kschedctl.reports.explain.events import truncate_note
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
-from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 
 FILTERS = (
     "0/6 nodes are available: 1 node(s) were unschedulable, 2 Insufficient cpu, 3 node(s) had untolerated taint(s)."

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from kschedctl.control_plane.scheduler.framework.rejection_cause import Cause
 from kschedctl.reports.explain.closest_node import closest_node
 from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.reports.explain.rejection_reasons import group_reasons, range_text, shortage_text
 from kschedctl.reports.layout.node_names import natural_key
-from kschedctl.scheduler.framework.rejection_cause import Cause
 
 CPU = 1000
 MI = 2**20

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.preempt.api import preempt
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.model import Aftermath, BudgetCharge, Displaced
 from kschedctl.reports.preempt.subject import preempt_subject
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 
 FIXTURE = Path(__file__).parents[3] / "fixtures" / "preempt-cascade"
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.reports.simulate.allocation import (
     AllocationSample,
     allocation_charts,
@@ -10,7 +11,6 @@ from kschedctl.reports.simulate.allocation import (
 )
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.utilization import Utilization
-from kschedctl.workloads import WorkloadKey
 from tests.support.builders import node, pod, session
 
 

@@ -4,12 +4,12 @@ import random
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.evaluation import evaluate_filters
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.simulate.pending_inspection import Inspector
-from kschedctl.scheduler.cycle.evaluation import evaluate_filters
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from tests.support.builders import decide, node, pod, session
 from tests.support.random_clusters import random_objects, random_pod
 

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates, get_version
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.simulate.api import SimulationQuestion, simulate
 from kschedctl.reports.versions.api_changes import api_changes
 from kschedctl.reports.versions.build import compare_simulations
-from kschedctl.scheduler.framework.versions import feature_gates, get_version
 from kschedctl.sources.load import load
 from tests.support.builders import made
 

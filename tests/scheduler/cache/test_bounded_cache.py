@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from msgspec import Struct
 
-from kschedctl.scheduler.cache.bounded_cache import BoundedCache, array_bytes
+from kschedctl.control_plane.scheduler.cache.bounded_cache import BoundedCache, array_bytes
 
 KB = 1024
 

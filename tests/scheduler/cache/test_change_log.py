@@ -1,10 +1,10 @@
 """Readers resume the change log where they stopped, and the log drops entries too old to be worth replaying."""
 
-from kschedctl.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.scheduler.cache.build import build_cluster
+from kschedctl.control_plane.scheduler.cache.change_log import LogCursor, PodMove, new_pod_move_log
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.build import build_cluster
-from kschedctl.scheduler.cache.change_log import LogCursor, PodMove, new_pod_move_log
 from tests.support.builders import admission_context
 
 NODES = 20

@@ -4,7 +4,7 @@ import hypothesis.strategies as st
 import numpy as np
 from hypothesis import given
 
-from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
+from kschedctl.control_plane.scheduler.cache.node_rows import HypotheticalRows, Rows
 from tests.support.builders import node, pod, session
 
 GPU = "example.com/gpu"

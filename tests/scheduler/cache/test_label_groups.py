@@ -4,9 +4,9 @@ import random
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cache.label_groups import LabelGroups
+from kschedctl.control_plane.scheduler.cache.node_labels import NodeLabels
 from kschedctl.objects.selectors import EVERYTHING, NOTHING, NodeTerm, Requirement, Selector
-from kschedctl.scheduler.cache.label_groups import LabelGroups
-from kschedctl.scheduler.cache.node_labels import NodeLabels
 
 KEYS = ("app", "tier", "absent")
 VALUES = ("", "a", "b", "7", "12")

@@ -5,9 +5,9 @@ import numpy as np
 import pytest
 from hypothesis import given
 
+from kschedctl.control_plane.scheduler.cache.label_groups import LabelGroups
+from kschedctl.control_plane.scheduler.cache.node_labels import NodeLabels
 from kschedctl.objects.selectors import NodeTerm, Requirement, Selector
-from kschedctl.scheduler.cache.label_groups import LabelGroups
-from kschedctl.scheduler.cache.node_labels import NodeLabels
 
 KEYS = ("a", "b", "c")
 VALUES = ("", "1", "2", "10", "x")

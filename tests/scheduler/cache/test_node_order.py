@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cache.node_order import NodeTree, order_by_zone, zone_key
+from kschedctl.control_plane.scheduler.cache.node_order import NodeTree, order_by_zone, zone_key
 from tests.support.builders import ZONE, node, session
 
 BETA_ZONE = "failure-domain.beta.kubernetes.io/zone"

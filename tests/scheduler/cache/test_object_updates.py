@@ -2,9 +2,9 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cache.object_store import ObjectStore
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, start_times
 from kschedctl.objects.storage import StorageClass
-from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, start_times
 from tests.support.builders import enter, feasible, made, node, pod, session
 
 

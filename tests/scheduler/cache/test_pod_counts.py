@@ -6,9 +6,9 @@ from collections.abc import Callable
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.cache import pod_counts
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cache import pod_counts
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
 from tests.support.builders import enter, node, pod, session
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from tests.support.builders import node, pod, session
 
 

@@ -5,9 +5,9 @@ import random
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.cache import pods_by_template
-from kschedctl.scheduler.cache.pod_classes import PodClasses
-from kschedctl.scheduler.cache.pod_table import PodRecord, PodTable
+from kschedctl.control_plane.scheduler.cache import pods_by_template
+from kschedctl.control_plane.scheduler.cache.pod_classes import PodClasses
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord, PodTable
 from tests.support.builders import made, pod, session
 
 NODES = 3

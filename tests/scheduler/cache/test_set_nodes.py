@@ -7,14 +7,14 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.admission.existing_pods import ExistingPodAdmission
+from kschedctl.control_plane.scheduler.cache.build import build_cluster
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
 from kschedctl.objects.containers import Container, ContainerPort, ResourceRequirements
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeStatus
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.scheduler.cache.build import build_cluster
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.state import ClusterState
 from tests.support.builders import admission_context
 
 

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 from hypothesis import given
 
-from kschedctl.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
-from kschedctl.scheduler.cache.start_times import StartTimes
+from kschedctl.control_plane.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
+from kschedctl.control_plane.scheduler.cache.start_times import StartTimes
 from tests.support.builders import made, node, pod, session
 from tests.support.hypothesis_profiles import examples
 

@@ -6,10 +6,10 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cache import usage_classes
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cache.usage_classes import UsageClasses
+from kschedctl.control_plane.scheduler.cache import usage_classes
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cache.usage_classes import UsageClasses
 from kschedctl.simulation.session import Session
 from tests.support.builders import enter, made, node, pod, session
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
-from kschedctl.scheduler.cycle.schedule_one import Scheduler, with_every_failure
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.plugin import PreFilterResult
-from kschedctl.scheduler.framework.status import Code
-from kschedctl.scheduler.framework.verdicts import Verdicts
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.node_ports import NodePorts
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler, with_every_failure
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.plugin import PreFilterResult
+from kschedctl.control_plane.scheduler.framework.status import Code
+from kschedctl.control_plane.scheduler.framework.verdicts import Verdicts
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.node_ports import NodePorts
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import Data, decide, enter, node, pod, profile, session
 
 FOUR = [node(f"n{i}") for i in range(1, 5)]

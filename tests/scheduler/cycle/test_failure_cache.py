@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle import schedule_one
-from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle import schedule_one
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from tests.support.builders import ZONE, decide, node, pod, session
 
 FULL = [

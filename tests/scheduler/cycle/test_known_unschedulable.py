@@ -2,7 +2,7 @@
 
 import random
 
-from kschedctl.scheduler.cycle.evaluation import evaluate_filters
+from kschedctl.control_plane.scheduler.cycle.evaluation import evaluate_filters
 from tests.support.builders import enter, made, node, pod, session
 
 SPREAD = {

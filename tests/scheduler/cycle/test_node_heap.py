@@ -5,8 +5,8 @@ import numpy as np
 import pytest
 from hypothesis import given
 
-from kschedctl.scheduler.cycle.batching import NodeHeap
-from kschedctl.scheduler.cycle.tie_break import heap_winner
+from kschedctl.control_plane.scheduler.cycle.batching import NodeHeap
+from kschedctl.control_plane.scheduler.cycle.tie_break import heap_winner
 
 
 def emptied(totals):

@@ -3,9 +3,12 @@
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.node_search import find_nodes_that_pass_filters, num_feasible_nodes_to_find
-from kschedctl.scheduler.cycle.options import Sampling
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.node_search import (
+    find_nodes_that_pass_filters,
+    num_feasible_nodes_to_find,
+)
+from kschedctl.control_plane.scheduler.cycle.options import Sampling
 from tests.support.builders import decide, enter, node, pod, profile, rejections, session
 
 

@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
-from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cycle.ordinary_pods import OrdinaryPods
 from tests.support.builders import HOST, ZONE, made, node, pod, profile
 from tests.support.twin_clusters import LIST_DEFAULTS, Twins, lose, other_nodes
 

@@ -12,13 +12,13 @@ import pytest
 from hypothesis import given
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.arrays import Ints
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import ContainerImage, Node, Taint
-from kschedctl.scheduler.cache.arrays import Ints
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
 from tests.support import dra, storage
 from tests.support.builders import HOST, ZONE, Data, enter, made, node, pod, session, taint

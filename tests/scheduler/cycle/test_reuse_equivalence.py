@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cache import pod_counts
-from kschedctl.scheduler.cycle import evaluation_cache, failure_cache, shared_results
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
+from kschedctl.control_plane.scheduler.cache import pod_counts
+from kschedctl.control_plane.scheduler.cycle import evaluation_cache, failure_cache, shared_results
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from tests.support.builders import Data, enter, profile
 from tests.support.random_clusters import random_objects, random_pod
 from tests.support.twin_clusters import LIST_DEFAULTS, Twins, lose, other_nodes

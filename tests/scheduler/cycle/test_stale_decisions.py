@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import pytest
 
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.errors import StaleDecisionError
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from tests.support.builders import enter, node, pod, session
 
 READS: dict[str, Callable[[Decision], object]] = {

@@ -8,10 +8,10 @@ import numpy as np
 import pytest
 from hypothesis import given
 
-from kschedctl.scheduler.cycle.options import TieBreak
-from kschedctl.scheduler.cycle.tie_break import heap_winner
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.cycle.options import TieBreak
+from kschedctl.control_plane.scheduler.cycle.tie_break import heap_winner
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from tests.support.builders import decide, node, pod, session
 
 

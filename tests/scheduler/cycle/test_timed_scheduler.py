@@ -1,6 +1,6 @@
 """Timing of scheduling decisions."""
 
-from kschedctl.scheduler.framework.timings import Timings
+from kschedctl.control_plane.scheduler.framework.timings import Timings
 from tests.support.builders import decide, node, pod, session
 from tests.support.extenders import URL, Answers, extender, with_extenders
 

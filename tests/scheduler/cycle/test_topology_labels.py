@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.framework.versions import Version, get_version
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.framework.versions import Version, get_version
 from kschedctl.simulation.session import Session
 from tests.support.builders import decide, enter, feasible, made, node, pod, session
 

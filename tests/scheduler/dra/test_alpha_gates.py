@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.dra.features import Features
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.node import Node
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.dra import (
     IN_1_36,
     allocate,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra.capacity import consumed_capacity, format_nano, shortage_reason
+from kschedctl.control_plane.scheduler.dra.devices import ParsedDevice, SliceCompiler
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.dra.capacity import consumed_capacity, format_nano, shortage_reason
-from kschedctl.scheduler.dra.devices import ParsedDevice, SliceCompiler
 from tests.support.dra import IN_1_36, device, resource_slice
 
 STEPS = {"default": "1Gi", "validRange": {"min": "1Gi", "step": "512Mi"}}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra import cel
+from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors, format_referenced_attributes
+from kschedctl.control_plane.scheduler.dra.cel_problem import CelProblem
+from kschedctl.control_plane.scheduler.dra.devices import DeviceSelectorInput
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.dra import DeviceAttribute
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.dra import cel
-from kschedctl.scheduler.dra.cel import DeviceSelectors, format_referenced_attributes
-from kschedctl.scheduler.dra.cel_problem import CelProblem
-from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 
 GPU = DeviceSelectorInput(
     "gpu.example.com",

@@ -6,9 +6,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
+from kschedctl.control_plane.scheduler.dra.claim_tracker import ClaimTracker
 from kschedctl.errors import InputError
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
 from tests.support.dra import (
     IN_1_34,
     IN_1_36,

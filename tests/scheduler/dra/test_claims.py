@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
 from kschedctl.objects.dra import ResourceClaim
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
 from tests.support.dra import IN_1_34, IN_1_36, claim, exactly, ledger, pod
 
 TEMPLATE = {"name": "e", "resourceClaimTemplateName": "t"}

@@ -6,20 +6,20 @@ from typing import Any
 
 import pytest
 
-from kschedctl.objects.dra import ResourceClaim
-from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
-from kschedctl.scheduler.dra.device_classes import DeviceClassIndex, may_be_device_backed
-from kschedctl.scheduler.dra.extended_resources import (
+from kschedctl.control_plane.scheduler.dra.claim_tracker import ClaimTracker
+from kschedctl.control_plane.scheduler.dra.claims import DeviceClaimProblem, unresolvable
+from kschedctl.control_plane.scheduler.dra.device_classes import DeviceClassIndex, may_be_device_backed
+from kschedctl.control_plane.scheduler.dra.extended_resources import (
     EXTENDED_CLAIM_ANNOTATION,
     device_backed_resources,
     extended_resource_requests,
     find_extended_resource_claim,
     with_requests,
 )
-from kschedctl.scheduler.dra.pod_claims import NodeFit, PodClaims, filter_node, pre_filter
-from kschedctl.scheduler.dra.reserve_and_bind import bind_claims, post_filter
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.dra.pod_claims import NodeFit, PodClaims, filter_node, pre_filter
+from kschedctl.control_plane.scheduler.dra.reserve_and_bind import bind_claims, post_filter
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.objects.dra import ResourceClaim
 from tests.support.dra import (
     IN_1_36,
     device_class,

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cache.start_times import parse_start_time
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
-from kschedctl.scheduler.dra.devices import DeviceId
-from kschedctl.scheduler.dra.explain import describe_holders, explain_rejection
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.dra.pod_claims import NodeRejection, PodClaims, filter_node, pre_filter, score
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.cache.start_times import parse_start_time
+from kschedctl.control_plane.scheduler.dra.claims import DeviceClaimProblem, unresolvable
+from kschedctl.control_plane.scheduler.dra.devices import DeviceId
+from kschedctl.control_plane.scheduler.dra.explain import describe_holders, explain_rejection
+from kschedctl.control_plane.scheduler.dra.features import Features
+from kschedctl.control_plane.scheduler.dra.pod_claims import NodeRejection, PodClaims, filter_node, pre_filter, score
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from tests.support.dra import (
     IN_1_36,
     allocated,

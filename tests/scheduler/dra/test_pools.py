@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra.devices import SliceCompiler
+from kschedctl.control_plane.scheduler.dra.errors import AllocationError
+from kschedctl.control_plane.scheduler.dra.features import Features
+from kschedctl.control_plane.scheduler.dra.pools import PoolView, SliceIndex
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.objects.dra import DeviceTaintRule, ResourceSlice
-from kschedctl.scheduler.dra.devices import SliceCompiler
-from kschedctl.scheduler.dra.errors import AllocationError
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.dra.pools import PoolView, SliceIndex
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.dra import IN_1_36, device, devices, features_of, make, node, resource_slice
 
 SETS = [{"name": "set", "counters": {"mem": {"value": "1"}}}]

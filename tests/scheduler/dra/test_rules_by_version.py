@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra.features import Features
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_35 import VERSION as V1_35
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.dra import (
     IN_1_34,
     IN_1_36,

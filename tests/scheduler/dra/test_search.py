@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra import allocator, search
+from kschedctl.control_plane.scheduler.dra.cel import DeviceSelectors
+from kschedctl.control_plane.scheduler.dra.features import Features
+from kschedctl.control_plane.scheduler.framework.versions import parse_version
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra import allocator, search
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.framework.versions import parse_version
 from tests.support.dra import (
     IN_1_34,
     IN_1_36,

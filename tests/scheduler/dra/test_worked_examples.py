@@ -4,11 +4,18 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.control_plane.scheduler.dra.allocator import DeviceSolution
+from kschedctl.control_plane.scheduler.dra.claims import DeviceClaimProblem
+from kschedctl.control_plane.scheduler.dra.pod_claims import (
+    NodeFit,
+    NodeRejection,
+    PodClaims,
+    filter_node,
+    pre_filter,
+    score,
+)
+from kschedctl.control_plane.scheduler.dra.reserve_and_bind import bind_claims, post_filter
 from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.allocator import DeviceSolution
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem
-from kschedctl.scheduler.dra.pod_claims import NodeFit, NodeRejection, PodClaims, filter_node, pre_filter, score
-from kschedctl.scheduler.dra.reserve_and_bind import bind_claims, post_filter
 from tests.support.dra import (
     IN_1_36,
     allocate,

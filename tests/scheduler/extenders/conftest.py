@@ -4,7 +4,7 @@ import ssl
 
 import pytest
 
-from kschedctl.scheduler.extenders.http import HttpTransport
+from kschedctl.control_plane.scheduler.extenders.http import HttpTransport
 from tests.support.extender_server import TLS, Server
 
 

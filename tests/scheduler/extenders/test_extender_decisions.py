@@ -2,11 +2,11 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.extenders.transport import ExtenderCallError, HttpReply
-from kschedctl.scheduler.framework.status import Code
+from kschedctl.control_plane.scheduler.cycle.apply_decision import evict_and_retry, place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCallError, HttpReply
+from kschedctl.control_plane.scheduler.framework.status import Code
 from kschedctl.simulation.bulk.fill_cluster import PodSupply, fill_cluster
 from tests.support.builders import column, decide, enter, feasible, node, pod, rejections, session
 from tests.support.extenders import URL, Answers, extender, names, with_extenders

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.extenders.http import _seconds_left as real_time_left
-from kschedctl.scheduler.extenders.http import extender_hosts
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.extenders.http import _seconds_left as real_time_left
+from kschedctl.control_plane.scheduler.extenders.http import extender_hosts
 from tests.support.builders import column, decide, feasible, node, pod, session
 from tests.support.extender_server import NO_RESPONSE, TLS
 from tests.support.extenders import extender, names, with_extenders
@@ -76,7 +76,7 @@ def test_closed_connection_is_reopened(server, transport):
     ],
 )
 def test_http_error_timeout_or_bad_response_fails_the_cycle(server, answer, message, decision_of, monkeypatch):
-    monkeypatch.setattr("kschedctl.scheduler.extenders.http._seconds_left", real_time_left)
+    monkeypatch.setattr("kschedctl.control_plane.scheduler.extenders.http._seconds_left", real_time_left)
     server.answers = {"filter": answer}
     decision = decision_of(server.url, httpTimeout="50ms" if answer is NO_RESPONSE else "1h")
     assert (decision.outcome, decision.message) == (

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from kschedctl.control_plane.scheduler.extenders.recording import RecordingTransport, ReplayTransport
+from kschedctl.control_plane.scheduler.extenders.transport import ExtenderCallError, HttpReply
 from kschedctl.errors import InputError
-from kschedctl.scheduler.extenders.recording import RecordingTransport, ReplayTransport
-from kschedctl.scheduler.extenders.transport import ExtenderCallError, HttpReply
 from tests.support.builders import decide, node, pod, session
 from tests.support.extenders import Answers, extender, names, with_extenders
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.fit_error import fit_error_message
+from kschedctl.control_plane.scheduler.framework.fit_error import fit_error_message
 from tests.support.builders import decide, node, pod, profile, session
 
 CPU = "Insufficient cpu"

@@ -3,12 +3,12 @@
 import numpy as np
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin, PreFilterResult
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.control_plane.scheduler.framework.status import Code
+from kschedctl.control_plane.scheduler.framework.verdicts import Verdicts
 from kschedctl.errors import InputError, PluginError
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
-from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec
-from kschedctl.scheduler.framework.status import Code
-from kschedctl.scheduler.framework.verdicts import Verdicts
 from tests.support.builders import decide, node, pod, session
 
 POINTS = frozenset({P.PRE_FILTER, P.FILTER, P.PRE_SCORE, P.SCORE})

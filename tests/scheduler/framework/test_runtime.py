@@ -2,13 +2,13 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec
-from kschedctl.scheduler.framework.runtime import Framework
-from kschedctl.scheduler.framework.status import Code, Status
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.control_plane.scheduler.framework.runtime import Framework
+from kschedctl.control_plane.scheduler.framework.status import Code, Status
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from tests.support.builders import ZONE, U, decide, feasible, format_status, node, pod, profile, rejections, session
 
 

@@ -5,9 +5,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.int64_arithmetic import truncated_divide
-from kschedctl.scheduler.framework.normalize_score import default_normalize_score, default_normalize_score_reversed
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.int64_arithmetic import truncated_divide
+from kschedctl.control_plane.scheduler.framework.normalize_score import (
+    default_normalize_score,
+    default_normalize_score_reversed,
+)
 from tests.support.builders import column, decide, node, pod, profile, session
 
 

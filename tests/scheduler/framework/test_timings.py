@@ -2,9 +2,14 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.plugin import Plugin
-from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings, timed_registry
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin
+from kschedctl.control_plane.scheduler.framework.timings import (
+    BUCKET_BOUNDS,
+    DurationHistogram,
+    Timings,
+    timed_registry,
+)
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import node, pod, session
 
 

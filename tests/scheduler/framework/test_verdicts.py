@@ -2,8 +2,8 @@
 
 import numpy as np
 
-from kschedctl.scheduler.framework.status import Code, Status
-from kschedctl.scheduler.framework.verdicts import PASS, Verdicts, first_failures
+from kschedctl.control_plane.scheduler.framework.status import Code, Status
+from kschedctl.control_plane.scheduler.framework.verdicts import PASS, Verdicts, first_failures
 
 U = int(Code.UNSCHEDULABLE)
 UU = int(Code.UNRESOLVABLE)

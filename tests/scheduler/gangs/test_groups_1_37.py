@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from kschedctl.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.framework.versions import get_version
 from tests.support.builders import ZONE, node, pod
 from tests.support.gangs import composite, group, members
 from tests.support.gangs import play as play_in

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.status import Background, BackgroundPhase
-from kschedctl.scheduler.framework.versions import parse_version
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.status import Background, BackgroundPhase
+from kschedctl.control_plane.scheduler.framework.versions import parse_version
 from tests.support.builders import HOST, ZONE, Data, decide, node, pod, session
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.plugins.allocatable_groups import (
+from kschedctl.control_plane.scheduler.plugins.allocatable_groups import (
     AllocatableGroupCache,
     AllocatableGroups,
     allocatable_amounts,

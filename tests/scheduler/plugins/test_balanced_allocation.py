@@ -2,10 +2,10 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.versions import SUPPORTED
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from tests.support.builders import column, decide, node, pod, profile, session
 
 NAME = "NodeResourcesBalancedAllocation"

@@ -5,21 +5,21 @@ import json
 import numpy as np
 import pytest
 
-from kschedctl.advice.search_limits import FULL_LIMITS
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import PluginArgs
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin, PreFilterResult
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec, Reads
+from kschedctl.control_plane.scheduler.framework.registry import Registry
+from kschedctl.control_plane.scheduler.framework.status import Code, Detail
+from kschedctl.control_plane.scheduler.framework.verdicts import Verdicts
+from kschedctl.control_plane.scheduler.plugins.node_ports import NodePorts
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.diagnosis.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import ConfigurationError
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain.api import explain, explain_request
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.shared.inputs.pod_selection import requests_from_manifests
-from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
-from kschedctl.scheduler.framework.registry import Registry
-from kschedctl.scheduler.framework.status import Code, Detail
-from kschedctl.scheduler.framework.verdicts import Verdicts
-from kschedctl.scheduler.plugins.node_ports import NodePorts
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import writer_loaders
 from tests.support.builders import node, pod, profile

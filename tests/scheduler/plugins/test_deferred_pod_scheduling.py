@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.builders import decide, feasible, node, pod, rejections, session
 
 GATES = {"InPlacePodVerticalScalingSchedulerPreemption": True}

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cycle.apply_decision import place_pod
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.cycle.apply_decision import place_pod
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from tests.support.builders import column, decide, node, pod, profile, session
 from tests.support.dra import allocated, device, device_class, resource_slice
 

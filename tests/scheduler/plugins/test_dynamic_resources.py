@@ -11,22 +11,26 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.apply_decision import (
+    apply_post_filter_changes,
+    decision_after_rejection,
+    place_pod,
+)
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.dra.cluster_devices import ClusterDevices
+from kschedctl.control_plane.scheduler.dra.search import DeviceSearch
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import Version, feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.plugins.dynamic_resources import DynamicResources
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.apply_decision import apply_post_filter_changes, decision_after_rejection, place_pod
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
-from kschedctl.scheduler.dra.search import DeviceSearch
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import Version, feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.scheduler.plugins.dynamic_resources import DynamicResources
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.sources.snapshot import Header
 from tests.support.builders import profile

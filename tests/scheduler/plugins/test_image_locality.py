@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from tests.support.builders import column, decide, made, node, pod, session
 
 MIB = 1024 * 1024

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.versions import parse_version
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.versions import parse_version
 from tests.support.builders import HOST, UU, ZONE, U, decide, feasible, node, pod, rejections, session, victims
 
 NAME = "InterPodAffinity"

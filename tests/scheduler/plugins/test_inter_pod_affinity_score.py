@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.framework.versions import parse_version
+from kschedctl.control_plane.scheduler.framework.versions import parse_version
 from tests.support.builders import HOST, ZONE, column, decide, node, pod, profile, session
 
 NAME = "InterPodAffinity"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from tests.support.builders import UU, column, decide, feasible, node, pod, profile, rejections, session
 
 MISMATCH = f"{UU} NodeAffinity: node(s) didn't match Pod's node affinity/selector"

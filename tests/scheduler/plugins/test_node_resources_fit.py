@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.framework.versions import SUPPORTED
-from kschedctl.scheduler.plugins.resource_scoring import broken_linear_function
+from kschedctl.control_plane.scheduler.framework.versions import SUPPORTED
+from kschedctl.control_plane.scheduler.plugins.resource_scoring import broken_linear_function
 from tests.support.builders import UU, U, column, decide, feasible, node, pod, profile, rejections, session
 
 FIT = "NodeResourcesFit"

@@ -3,10 +3,10 @@
 import msgspec
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.node_volume_limits import REASON
 from kschedctl.objects.storage import CsiNode, VolumeAttachment
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.node_volume_limits import REASON
 from tests.support.storage import (
     ZONE,
     attachment,

@@ -5,17 +5,17 @@ from importlib.metadata import EntryPoint
 
 import pytest
 
-from kschedctl.errors import PluginError
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
-from kschedctl.scheduler.framework.plugin import Plugin
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec
-from kschedctl.scheduler.plugins.out_of_tree import (
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import (
     ENTRY_POINT_GROUP,
     config_with_plugins,
     load_plugin,
     with_installed_plugins,
 )
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.errors import PluginError
 from tests.support.builders import profile
 
 SOURCE = """

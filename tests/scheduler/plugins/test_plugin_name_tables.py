@@ -2,10 +2,10 @@
 
 import pytest
 
-from kschedctl.advice import candidates
-from kschedctl.causes.pools import new_node_fixes
-from kschedctl.causes.volumes import pvc_fixes
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
+from kschedctl.diagnosis.advice import candidates
+from kschedctl.diagnosis.causes.pools import new_node_fixes
+from kschedctl.diagnosis.causes.volumes import pvc_fixes
 
 
 @pytest.mark.parametrize(

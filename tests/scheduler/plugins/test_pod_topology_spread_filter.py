@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from tests.support.builders import (
     HOST,
     UU,

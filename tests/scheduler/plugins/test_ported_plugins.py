@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from kschedctl.control_plane.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.testing import check_plugin, node, pod, try_plugin
 from tests.support.timed_runs import ScriptedRun
 

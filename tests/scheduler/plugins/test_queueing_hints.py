@@ -2,11 +2,11 @@
 
 import pytest
 
-from kschedctl.admission.defaults import default_node
-from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
-from kschedctl.scheduler.framework.versions import get_version
-from kschedctl.scheduler.queue.queued_pod import QueuedPod
-from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
+from kschedctl.control_plane.admission.defaults import default_node
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
+from kschedctl.control_plane.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.queue.queued_pod import QueuedPod
+from kschedctl.control_plane.scheduler.queue.queueing_hints import PluginQueueingHints
 from tests.support.builders import HOST, ZONE, enter, made, node, pod, session
 
 

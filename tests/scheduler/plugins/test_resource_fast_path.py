@@ -6,10 +6,15 @@ import random
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.cache.node_rows import Rows
-from kschedctl.scheduler.cycle.row_results import passing_rows
-from kschedctl.scheduler.framework.versions import get_version
-from kschedctl.scheduler.plugins.resource_fast_path import ARRAY_OPS, SCALAR_OPS, ResourceFormula, ResourceTable
+from kschedctl.control_plane.scheduler.cache.node_rows import Rows
+from kschedctl.control_plane.scheduler.cycle.row_results import passing_rows
+from kschedctl.control_plane.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.plugins.resource_fast_path import (
+    ARRAY_OPS,
+    SCALAR_OPS,
+    ResourceFormula,
+    ResourceTable,
+)
 from tests.support.builders import enter, made, node, pod, profile, session
 
 NODES = 20

@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.plugins.explanations.formatting import selector_text
 from kschedctl.objects.selectors import EVERYTHING, NOTHING, Requirement, Selector
-from kschedctl.scheduler.plugins.explanations.formatting import selector_text
 
 WEB = Requirement("app", "In", ("web",))
 REVISION = Requirement("pod-template-hash", "In", ("new7",))

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.status import Background, BackgroundPhase
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.framework.status import Background, BackgroundPhase
 from tests.support.builders import HOST, ZONE, Data, decide, node, pod, profile, session
 
 WEB = {"app": "web"}

@@ -3,16 +3,16 @@
 import msgspec
 import pytest
 
-from kschedctl.reports.explain.node_reports import node_reports
-from kschedctl.scheduler.framework.status import Code, Status
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.volume_binding import (
+from kschedctl.control_plane.scheduler.framework.status import Code, Status
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.volume_binding import (
     REASON_BIND_CONFLICT,
     REASON_NODE_CONFLICT,
     REASON_NOT_ENOUGH_SPACE,
     REASON_PV_NOT_EXIST,
 )
+from kschedctl.reports.explain.node_reports import node_reports
 from tests.support.builders import profile
 from tests.support.storage import (
     ZONE,

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.versions import feature_gates
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.sources.load import load
 

@@ -3,9 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.plugins.volume_restrictions import REASON_DISK_CONFLICT, REASON_READ_WRITE_ONCE_POD_CONFLICT
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.control_plane.scheduler.plugins.volume_restrictions import (
+    REASON_DISK_CONFLICT,
+    REASON_READ_WRITE_ONCE_POD_CONFLICT,
+)
 from tests.support.storage import (
     claim,
     cluster,

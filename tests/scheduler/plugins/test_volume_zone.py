@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.plugins.volume_binding import REASON_NODE_CONFLICT
-from kschedctl.scheduler.plugins.volume_zone import REASON
+from kschedctl.control_plane.scheduler.plugins.volume_binding import REASON_NODE_CONFLICT
+from kschedctl.control_plane.scheduler.plugins.volume_zone import REASON
 from tests.support.storage import (
     ZONE,
     claim,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.plugins.volume_binding import (
+from kschedctl.control_plane.scheduler.plugins.volume_binding import (
     REASON_BIND_CONFLICT,
     REASON_NODE_CONFLICT,
     REASON_NOT_ENOUGH_SPACE,

@@ -6,9 +6,9 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.preemption import select_victims
-from kschedctl.scheduler.preemption.dry_run_cache import DryRunCache
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.preemption import select_victims
+from kschedctl.control_plane.scheduler.preemption.dry_run_cache import DryRunCache
 from tests.support.builders import HOST, decide, enter, made, node, pod, profile, session
 from tests.support.preemption_oracle import actual_result, expected
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.preemption import select_victims
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.preemption import select_victims
 from tests.support.builders import HOST, ZONE, decide, node, pod, session
 from tests.support.hypothesis_profiles import examples
 from tests.support.preemption_oracle import actual_result, expected

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
+from kschedctl.control_plane.scheduler.preemption.pdb_index import PdbIndex
 from kschedctl.objects.selectors import parse_label_selector
-from kschedctl.scheduler.preemption.pdb_index import PdbIndex
 from tests.support.builders import enter, node, pod, session
 
 NAMESPACES = ("x", "y")

@@ -5,11 +5,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.preemption.victim_order import ranked_victims, sort_by_importance
 from kschedctl.objects.go_sort import go_sort
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.scheduler.preemption.victim_order import ranked_victims, sort_by_importance
 from tests.support.builders import node, pod, session
 from tests.support.hypothesis_profiles import examples
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.queue.backoff import Backoff
-from kschedctl.scheduler.queue.clock import SECOND
+from kschedctl.control_plane.scheduler.queue.backoff import Backoff
+from kschedctl.control_plane.scheduler.queue.clock import SECOND
 
 
 def at(seconds):

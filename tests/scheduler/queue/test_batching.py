@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.framework.versions import get_version
 from tests.support.builders import node, pod, profile
 from tests.support.timed_runs import ScriptedRun
 

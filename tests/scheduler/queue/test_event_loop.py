@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from kschedctl.control_plane.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.queue.api_server import with_metadata
+from kschedctl.control_plane.scheduler.queue.event_log import EventType
+from kschedctl.control_plane.scheduler.queue.event_loop import RunOptions, SchedulerRun
 from kschedctl.errors import EndlessError
 from kschedctl.objects.pod import PodStatus
-from kschedctl.scheduler.framework.versions import get_version
-from kschedctl.scheduler.queue.api_server import with_metadata
-from kschedctl.scheduler.queue.event_log import EventType
-from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
 from tests.support.builders import ZONE, node, pod, session
 from tests.support.timed_runs import ScriptedRun
 
@@ -290,8 +290,8 @@ def test_binding_a_preemptor_requeues_other_pods_only_in_1_34(version, woken_aga
 
 
 def test_non_converging_run_fails_and_names_the_retried_pods(monkeypatch):
-    monkeypatch.setattr("kschedctl.scheduler.queue.event_loop.MAX_CYCLES", 2)
-    monkeypatch.setattr("kschedctl.scheduler.queue.event_loop.MAX_CYCLES_PER_POD", 0)
+    monkeypatch.setattr("kschedctl.control_plane.scheduler.queue.event_loop.MAX_CYCLES", 2)
+    monkeypatch.setattr("kschedctl.control_plane.scheduler.queue.event_loop.MAX_CYCLES_PER_POD", 0)
     script = ScriptedRun(node("a")).create(0, *(pod(name) for name in "xyz"))
     with pytest.raises(EndlessError, match=r"does not converge after 0 s; .* default/x \(1 times\)"):
         script.play()
@@ -310,8 +310,8 @@ class Stubborn:
 
 
 def test_endless_preemption_loop_fails_and_names_the_workload(monkeypatch):
-    monkeypatch.setattr("kschedctl.scheduler.queue.event_loop.MAX_EVICTIONS", 10)
-    monkeypatch.setattr("kschedctl.scheduler.queue.event_loop.MAX_EVICTIONS_PER_POD", 0)
+    monkeypatch.setattr("kschedctl.control_plane.scheduler.queue.event_loop.MAX_EVICTIONS", 10)
+    monkeypatch.setattr("kschedctl.control_plane.scheduler.queue.event_loop.MAX_EVICTIONS_PER_POD", 0)
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "red"}
     red = pod("red", on="a", cpu="2", priority=0, owner=owner)
     script = ScriptedRun(node("a", cpu="2"), red, controllers=Stubborn())

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.framework.versions import get_version
 from tests.support.builders import node, pod
 from tests.support.gangs import GATES, composite, group, members
 from tests.support.timed_runs import ScriptedRun

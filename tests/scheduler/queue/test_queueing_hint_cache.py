@@ -5,11 +5,11 @@ from itertools import count
 
 import pytest
 
-from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import Plugin
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec
-from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.plugin import Plugin
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.control_plane.scheduler.queue.queueing_hints import PluginQueueingHints
 from tests.support.builders import ZONE, enter, node, pod, session
 from tests.support.builders import made as made_object
 from tests.support.timed_runs import ScriptedRun

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import Sampling, TieBreak
-from kschedctl.scheduler.framework.versions import get_version
-from kschedctl.scheduler.queue.event_log import EventType
-from kschedctl.scheduler.queue.event_loop import SchedulerRun
+from kschedctl.control_plane.scheduler.cycle.options import Sampling, TieBreak
+from kschedctl.control_plane.scheduler.framework.versions import get_version
+from kschedctl.control_plane.scheduler.queue.event_log import EventType
+from kschedctl.control_plane.scheduler.queue.event_loop import SchedulerRun
 from kschedctl.sources.load import load
 from tests.support.builders import session
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
-from kschedctl.scheduler.queue.backoff import Backoff
-from kschedctl.scheduler.queue.clock import Clock
-from kschedctl.scheduler.queue.queued_pod import Subqueue
-from kschedctl.scheduler.queue.scheduling_queue import SchedulingQueue
-from kschedctl.scheduler.queue.unschedulable_pods import HintCache
+from kschedctl.control_plane.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
+from kschedctl.control_plane.scheduler.queue.backoff import Backoff
+from kschedctl.control_plane.scheduler.queue.clock import Clock
+from kschedctl.control_plane.scheduler.queue.queued_pod import Subqueue
+from kschedctl.control_plane.scheduler.queue.scheduling_queue import SchedulingQueue
+from kschedctl.control_plane.scheduler.queue.unschedulable_pods import HintCache
 from tests.support.builders import enter, node, pod, session
 
 GONE = Action.DELETE

@@ -2,11 +2,11 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
-from kschedctl.scheduler.framework.plugin import PERMITTED, PermitResult, Plugin
-from kschedctl.scheduler.framework.plugin_spec import PluginSpec
-from kschedctl.scheduler.framework.status import Code, Status
-from kschedctl.scheduler.queue.event_log import EventType
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.control_plane.scheduler.framework.plugin import PERMITTED, PermitResult, Plugin
+from kschedctl.control_plane.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.control_plane.scheduler.framework.status import Code, Status
+from kschedctl.control_plane.scheduler.queue.event_log import EventType
 from tests.support.builders import node, pod
 from tests.support.dra import claim as gpu
 from tests.support.dra import device_class, devices, exactly, resource_slice

@@ -1,8 +1,8 @@
-from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
-from kschedctl.scheduler.volumes.binding import BindingResult
-from kschedctl.scheduler.volumes.claims import ClaimKey
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
+from kschedctl.control_plane.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
+from kschedctl.control_plane.scheduler.volumes.binding import BindingResult
+from kschedctl.control_plane.scheduler.volumes.claims import ClaimKey
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
 from tests.support.storage import claim, cluster, local_class, node, pod, storage_class, volume
 
 A, B = (ClaimReference(ClaimKey("default", name), name) for name in "ab")

@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
-from kschedctl.scheduler.volumes.attachment_overlay import AttachmentOverlay
-from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.control_plane.scheduler.volumes.attached_volumes import AttachedVolumes
+from kschedctl.control_plane.scheduler.volumes.attachment_overlay import AttachmentOverlay
+from kschedctl.control_plane.scheduler.volumes.catalog import StorageCatalog
 from tests.support.hypothesis_profiles import examples
 from tests.support.storage import attachment, claim, cluster, node, pod, pod_named, volume
 

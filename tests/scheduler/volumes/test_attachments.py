@@ -1,7 +1,12 @@
 import pytest
 
-from kschedctl.scheduler.volumes.attachments import AttachmentError, MissingClaimError, attachable_volumes, may_attach
-from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
+from kschedctl.control_plane.scheduler.volumes.attachments import (
+    AttachmentError,
+    MissingClaimError,
+    attachable_volumes,
+    may_attach,
+)
+from kschedctl.control_plane.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
 from tests.support.storage import catalog, claim, inline, pod, storage_class, volume
 
 EBS = "ebs.csi.aws.com"

@@ -1,8 +1,7 @@
 import msgspec
 import pytest
 
-from kschedctl.objects.meta import NodeSelector
-from kschedctl.scheduler.volumes.csi_migration import (
+from kschedctl.control_plane.scheduler.volumes.csi_migration import (
     BETA_REGION,
     BETA_ZONE,
     PLUGIN_BY_PROVISIONER,
@@ -11,6 +10,7 @@ from kschedctl.scheduler.volumes.csi_migration import (
     in_tree_plugin,
     translated_affinity,
 )
+from kschedctl.objects.meta import NodeSelector
 from tests.support.storage import REGION, ZONE, affinity, volume
 
 EBS = {"awsElasticBlockStore": {"volumeID": "vol-1"}}

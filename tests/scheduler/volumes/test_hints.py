@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.scheduler.volumes.hints import storage_hint
+from kschedctl.control_plane.scheduler.volumes.hints import storage_hint
 from tests.support.storage import catalog, claim, pod, storage_class, volume
 
 SCRATCH = {"name": "scratch", "ephemeral": {}}

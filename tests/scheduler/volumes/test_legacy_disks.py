@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
+from kschedctl.control_plane.scheduler.volumes.legacy_disks import legacy_disks
 from tests.support.storage import inline, pod
 
 

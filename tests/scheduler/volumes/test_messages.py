@@ -1,10 +1,10 @@
 import pytest
 
+from kschedctl.control_plane.scheduler.volumes.claims import ClaimKey
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.messages import conflict_group_key, describe_conflict, describe_topology
+from kschedctl.control_plane.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
 from kschedctl.objects.selectors import Requirement
-from kschedctl.scheduler.volumes.claims import ClaimKey
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.messages import conflict_group_key, describe_conflict, describe_topology
-from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
 from tests.support.storage import (
     HOST,
     ZONE,

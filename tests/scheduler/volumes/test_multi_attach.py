@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
+from kschedctl.control_plane.scheduler.volumes.multi_attach import ClaimUsers
 from tests.support.builders import decide, node, pod, session
 
 _CLAIM = {

@@ -1,6 +1,11 @@
 import pytest
 
-from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, classify_claims
+from kschedctl.control_plane.scheduler.volumes.pod_volumes import (
+    PodVolumes,
+    UnusableClaim,
+    VolumeClaimProblem,
+    classify_claims,
+)
 from tests.support.storage import catalog, claim, inline, pod, storage_class
 
 OBJECTS = (storage_class("wait"), storage_class("now", wait=False))

@@ -1,7 +1,7 @@
 import pytest
 
-from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY, Provisioning
-from kschedctl.scheduler.volumes.topology import NodeTopology
+from kschedctl.control_plane.scheduler.volumes.provisioning import NO_CAPACITY, Provisioning
+from kschedctl.control_plane.scheduler.volumes.topology import NodeTopology
 from tests.support.storage import ZONE, capacity, catalog, claim, cluster, csi_driver, node, storage_class
 
 

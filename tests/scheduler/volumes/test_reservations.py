@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
-from kschedctl.scheduler.volumes.claims import claim_key, claim_uid
-from kschedctl.scheduler.volumes.static_matching import Reservations
+from kschedctl.control_plane.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
+from kschedctl.control_plane.scheduler.volumes.claims import claim_key, claim_uid
+from kschedctl.control_plane.scheduler.volumes.static_matching import Reservations
 from tests.support.storage import claim, volume
 
 CLAIMS = [claim(name) for name in "abc"]

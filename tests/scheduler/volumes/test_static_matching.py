@@ -5,13 +5,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kschedctl.control_plane.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
+from kschedctl.control_plane.scheduler.volumes.claims import ClaimKey
+from kschedctl.control_plane.scheduler.volumes.static_matching import NO_VOLUME, VolumePool
+from kschedctl.control_plane.scheduler.volumes.topology import NodeTopology
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import parse_label_selector
-from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
-from kschedctl.scheduler.volumes.claims import ClaimKey
-from kschedctl.scheduler.volumes.static_matching import NO_VOLUME, VolumePool
-from kschedctl.scheduler.volumes.topology import NodeTopology
 from tests.support.storage import claim, cluster, node, volume
 
 HOSTS = ("n1", "n2", "n3")

@@ -4,15 +4,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.objects.meta import LabelSelector, NodeSelector
-from kschedctl.objects.selectors import Requirement
-from kschedctl.scheduler.volumes.topology import (
+from kschedctl.control_plane.scheduler.volumes.topology import (
     EVERYWHERE,
     NodeTopology,
     affinity_terms,
     allowed_topology_terms,
     selector_terms,
 )
+from kschedctl.objects.meta import LabelSelector, NodeSelector
+from kschedctl.objects.selectors import Requirement
 from tests.support.storage import bare_node, cluster, storage_class
 
 LABELS = {"a1": {"a": "1"}, "a2b": {"a": "2", "b": "x"}, "bare": {}}

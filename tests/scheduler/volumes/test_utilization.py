@@ -1,8 +1,8 @@
 import pytest
 
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
-from kschedctl.scheduler.volumes.utilization import utilizations
+from kschedctl.control_plane.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.control_plane.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
+from kschedctl.control_plane.scheduler.volumes.utilization import utilizations
 from tests.support.storage import capacity, claim, cluster, csi_driver, node, pod, storage_class, volume
 
 

@@ -1,7 +1,12 @@
 import pytest
 
-from kschedctl.scheduler.volumes.csi_migration import BETA_REGION, BETA_ZONE
-from kschedctl.scheduler.volumes.zones import UnknownZones, ZoneProblem, violating_nodes, zone_constraints
+from kschedctl.control_plane.scheduler.volumes.csi_migration import BETA_REGION, BETA_ZONE
+from kschedctl.control_plane.scheduler.volumes.zones import (
+    UnknownZones,
+    ZoneProblem,
+    violating_nodes,
+    zone_constraints,
+)
 from tests.support.storage import REGION, ZONE, bare_node, catalog, claim, cluster, pod, storage_class, volume
 
 

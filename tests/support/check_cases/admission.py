@@ -5,7 +5,7 @@ from contextlib import contextmanager
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
+from kschedctl.control_plane.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.operations.shared.inputs import manifests
 from tests.support import manifests as m
 from tests.support import recorded_states as s

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down import karpenter_removal
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes

@@ -7,7 +7,7 @@ from itertools import product
 import numpy as np
 import pytest
 
-from kschedctl.scheduler.cycle.options import TieBreak
+from kschedctl.control_plane.scheduler.cycle.options import TieBreak
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.whatif.disruption.crowding import _fillable_nodes

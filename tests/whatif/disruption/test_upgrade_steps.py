@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials, simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.node_planning import cheapest_mix, mix_proposals
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, consolidate
 from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearch

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.scenarios.baseline import only_own_violations
 from kschedctl.whatif.scenarios.change_reach import ChangeReach
@@ -19,7 +20,6 @@ from kschedctl.whatif.scenarios.values import (
     SpreadExpectation,
 )
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey
 from tests.support import manifests as m
 from tests.support.builders import session
 from tests.support.cases import job, labeled, parsed, patched, web

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 import kschedctl
-from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
 from kschedctl.operations.simulate.api import SimulationQuestion, scheduling_options, simulation_spec
 from kschedctl.parallel.side_results import collecting
 from kschedctl.simulation.modes import FailMode

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.causes.stages.pdb_wording import no_eviction_clause
+from kschedctl.diagnosis.causes.stages.pdb_wording import no_eviction_clause
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster

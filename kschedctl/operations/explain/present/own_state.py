@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.waits import waiting_finding
+from kschedctl.control_plane.workloads.controllers import is_static_pod
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.diagnosis.findings.checks.waits import waiting_finding
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.blocked_by import blocked_by, workload_of_pod
@@ -14,9 +17,6 @@ from kschedctl.reports.explain.shortfalls import record_report
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.slow_starts import slow_pod_wording
 from kschedctl.whatif.missing_pods import Shortfall
-from kschedctl.workloads.controllers import is_static_pod
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.workload import key_of
 
 
 def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: Shortfall | None) -> Explanation:
@@ -29,7 +29,7 @@ def with_pod_state(report: Explanation, cluster: Cluster, pod: Pod, shortfall: S
             caveat = caveat_of(waiting_finding(key_of(pod), slow), cluster.allowed_caveats)
             report = replace(report, cluster=with_caveats(report.cluster, caveat))
         return replace(report, state=state)
-    from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs these
+    from kschedctl.diagnosis.causes.stages.registry import cause_of_reason  # only a failure needs these
     from kschedctl.operations.shared.diagnosis import blocked
 
     # kube-scheduler skips a terminating pod, which says nothing about a new one.

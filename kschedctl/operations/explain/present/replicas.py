@@ -12,12 +12,17 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.scheduler.volumes.multi_attach import ClaimUsers
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
+from kschedctl.control_plane.workloads.limits import TooManyPodsError
+from kschedctl.control_plane.workloads.workload import user_facing_key
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.findings.checks.decisions import bound_without_requests
+from kschedctl.diagnosis.findings.checks.placement import REPLICAS_DO_NOT_FIT
+from kschedctl.diagnosis.findings.checks.volumes import NEW_PVC_SHARED
+from kschedctl.diagnosis.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
 from kschedctl.errors import EndlessError, UnrecordedCallError, UnsupportedError
-from kschedctl.findings.checks.decisions import bound_without_requests
-from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
-from kschedctl.findings.checks.volumes import NEW_PVC_SHARED
-from kschedctl.findings.subjects import ClusterInput, NodeAutoscaling, SettledCluster
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.blocked_by import workload_of_pod
@@ -28,8 +33,6 @@ from kschedctl.reports.explain.present_model import ReplicaFit
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import BlockedCause, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.simulation.attachments import blocked_by_volumes, waiting_for_volumes
 from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.scheduler.loop import DecisionInspector
@@ -38,9 +41,6 @@ from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.pod_distribution import bound_pods
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
-from kschedctl.workloads.limits import TooManyPodsError
-from kschedctl.workloads.workload import user_facing_key
 
 CANNOT_SIMULATE: Final = (EndlessError, TooManyPodsError, UnrecordedCallError, UnsupportedError)
 
@@ -244,7 +244,7 @@ def _attachment_caveats(request: PodEvaluationRequest, result: SimulationResult,
 
 def shortage_cause(request: PodEvaluationRequest, result: SimulationResult, key: WorkloadKey) -> BlockedCause:
     """Return why a workload lacks pods in a simulation."""
-    from kschedctl.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
+    from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads  # only a failure needs these
     from kschedctl.operations.shared.diagnosis.blocked import blocked_by_finding, blocked_cluster, blocked_in
     from kschedctl.operations.shared.inputs.inspectors import add_causes
 

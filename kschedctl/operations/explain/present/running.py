@@ -8,9 +8,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.quota import missing_required_resources
-from kschedctl.causes.base import named
-from kschedctl.findings.subjects import ClusterInput
+from kschedctl.control_plane.admission.quota import missing_required_resources
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_recreated
+from kschedctl.control_plane.workloads.readiness import revision_of
+from kschedctl.control_plane.workloads.stateful_set import creates_in_order
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.subjects import ClusterInput
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.node import Node
@@ -26,7 +31,6 @@ from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_states import BATCH_KINDS
 from kschedctl.reports.explain.present_model import HeldPod, RunningPods
 from kschedctl.reports.summaries import with_caveats
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.pod_start import MULTI_ATTACH_RULE
 from kschedctl.simulation.stages import BlockCode
 from kschedctl.simulation.store import Store
@@ -34,10 +38,6 @@ from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.missing_pods import unready_among
 from kschedctl.whatif.pod_distribution import bound_pods, uneven_distribution
 from kschedctl.whatif.shortfalls import desired_count
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.readiness import revision_of
-from kschedctl.workloads.stateful_set import creates_in_order
 
 _HEADROOM_BLOCKERS: Final = {BlockCode.UNSCHEDULABLE, BlockCode.QUOTA, MULTI_ATTACH_RULE}
 """What can stop a pod merely because it is one too many."""

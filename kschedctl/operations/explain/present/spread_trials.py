@@ -10,13 +10,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.question import NO_BETTER, FixOutcome
-from kschedctl.advice.trials import trial_options
-from kschedctl.causes.placement.rule_changes import rule_changes
-from kschedctl.causes.placement.uneven import UnevenCause
-from kschedctl.findings.subjects import SettledCluster
-from kschedctl.findings.wording import kubectl_on
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.best_effort import candidate_errors
+from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
+from kschedctl.diagnosis.advice.trials import trial_options
+from kschedctl.diagnosis.causes.placement.rule_changes import rule_changes
+from kschedctl.diagnosis.causes.placement.uneven import UnevenCause
+from kschedctl.diagnosis.findings.subjects import SettledCluster
+from kschedctl.diagnosis.findings.wording import kubectl_on
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.template_digest import RESTARTED, SIMULATED_RESTART
 from kschedctl.operations.cluster import Cluster
@@ -30,7 +31,6 @@ from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.whatif.orders import options_for_order
 from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods, uneven_distribution
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey
 
 _ORDERS: Final = 5
 _MAX_PODS: Final = 300

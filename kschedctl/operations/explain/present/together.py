@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.placement import REPLICAS_DO_NOT_FIT
-from kschedctl.findings.finding import Finding
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.placement import REPLICAS_DO_NOT_FIT
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.explain.present.replicas import (
     CANNOT_SIMULATE,
@@ -27,7 +28,6 @@ from kschedctl.reports.explain.together import contention_text
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.whatif.evaluation.preemption_cascade import CascadeVictim, victims_by_preemptor
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.reports.preempt.model import Preemption

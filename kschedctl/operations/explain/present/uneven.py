@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.causes.placement.uneven import UnevenCause, UnevenFacts, uneven_cause
-from kschedctl.causes.placement.wording import uneven_placement_wording
-from kschedctl.findings.checks.placement import UNEVEN_SPREAD
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.causes.placement.uneven import UnevenCause, UnevenFacts, uneven_cause
+from kschedctl.diagnosis.causes.placement.wording import uneven_placement_wording
+from kschedctl.diagnosis.findings.checks.placement import UNEVEN_SPREAD
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.wording import Wording
 from kschedctl.operations.cluster import Cluster
@@ -16,10 +18,8 @@ from kschedctl.reports.explain.present_model import UnevenPods
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.pod_distribution import PodDistribution, bound_pods
-from kschedctl.workloads import WorkloadKey
 
 
 def explain_unevenness(

@@ -8,7 +8,7 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.charts import CHART_ASSUMED
+from kschedctl.diagnosis.findings.checks.charts import CHART_ASSUMED
 from kschedctl.gitops.charts.client import ChartClient
 from kschedctl.gitops.charts.options import HelmOptions
 from kschedctl.gitops.charts.secrecy import ValueMask

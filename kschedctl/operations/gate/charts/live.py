@@ -8,10 +8,11 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.charts import HELM_REFUSES
-from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
-from kschedctl.findings.finding import Finding
-from kschedctl.findings.wording import titles_of
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.charts import HELM_REFUSES
+from kschedctl.diagnosis.findings.checks.deployed_charts import HISTORY_UNKNOWN
+from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.gitops.charts.client import HelmError
 from kschedctl.gitops.charts.live_release import LiveRelease, is_refusal, lacks_kind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES, HelmCommand
@@ -24,7 +25,6 @@ from kschedctl.operations.gate.charts.plan import ChartPlan, Variant
 from kschedctl.operations.gate.charts.target import ChartTarget
 from kschedctl.operations.gate.charts.traces import is_created_without_deletion, rendered_objects
 from kschedctl.sources.charts import HelmAction, HelmRun
-from kschedctl.workloads import WorkloadKey
 
 
 class LivePlanner:

@@ -10,16 +10,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.charts import (
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.charts import (
     CHART_ASSUMED,
     HELM_CAPABILITIES,
     HELM_LOOKUP,
     HELM_REFUSES,
     VALUES_REUSED,
 )
-from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
-from kschedctl.findings.finding import Finding, Weight
-from kschedctl.findings.wording import titles_of
+from kschedctl.diagnosis.findings.checks.deployed_charts import HISTORY_UNKNOWN
+from kschedctl.diagnosis.findings.finding import Finding, Weight
+from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.gitops.charts.client import HelmError
 from kschedctl.gitops.charts.options import RESET_VALUES, REUSE_VALUES
 from kschedctl.gitops.charts.template_edits import (
@@ -43,7 +44,6 @@ from kschedctl.operations.gate.charts.reach import (
 from kschedctl.operations.gate.charts.target import ChartTarget
 from kschedctl.operations.gate.charts.traces import named_in_specs, owned_secrets, rendered_objects
 from kschedctl.sources.charts import HelmAction
-from kschedctl.workloads import WorkloadKey
 
 _NEXT_REVISION: Final = 9973
 """Stands for the next number. All that is known of it is that no deployed template has it."""

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from kschedctl.findings.finding import CheckDefinition, Finding
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.finding import CheckDefinition, Finding
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.charts import RenderedChart
-from kschedctl.workloads import WorkloadKey
 
 
 class UnknownFact(Struct, frozen=True):

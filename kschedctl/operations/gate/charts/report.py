@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import fix_errors
+from kschedctl.diagnosis.advice.best_effort import fix_errors
 from kschedctl.gitops.charts.package import file_of_template
 from kschedctl.gitops.documents import SOURCE
 from kschedctl.objects.report_object import Setting

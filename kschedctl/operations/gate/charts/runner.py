@@ -8,6 +8,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.gitops.charts.client import ChartClient, HelmError
 from kschedctl.gitops.charts.options import HelmOptions
@@ -28,7 +29,6 @@ from kschedctl.operations.simulate.api import SimulationQuestion
 from kschedctl.sources.charts import HelmAction, add_values_hint, is_chart
 from kschedctl.sources.content import RenderedManifests
 from kschedctl.whatif.scenarios.scenario import Scenario
-from kschedctl.workloads import WorkloadKey
 
 Ask = Callable[[Scenario, SimulationQuestion, Cluster, Observer], ScenarioRun]
 

@@ -8,11 +8,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.advice.sampled_cuts import SampledCut, cuts_between, usage_notes
-from kschedctl.advice.search.proof import with_proof
-from kschedctl.causes.base import named
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.diagnosis.advice.sampled_cuts import SampledCut, cuts_between, usage_notes
+from kschedctl.diagnosis.advice.search.proof import with_proof
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind, Risk
 from kschedctl.gitops.charts.values import value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
 from kschedctl.objects.grouping import group_pairs
@@ -30,8 +32,6 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.decoding import decode_manifest
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.node_planning.bisection import passing_between
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.pod_template import template_path
 
 _REPLICAS: Final = "replicas"
 _LEVERS: Final = ((_REPLICAS,), (CPU,), (MEMORY,), (CPU, MEMORY), (_REPLICAS, CPU, MEMORY))

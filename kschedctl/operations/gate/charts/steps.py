@@ -11,9 +11,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.search.proof import as_assumed, with_doubt
-from kschedctl.causes.steps.fix_keys import FixKey, joined_fixes
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.search.proof import as_assumed, with_doubt
+from kschedctl.diagnosis.causes.steps.fix_keys import FixKey, joined_fixes
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.gitops.charts.options import RESET_THEN_REUSE_VALUES
 from kschedctl.gitops.charts.values import Assignment, ValueChange, value_of
 from kschedctl.gitops.documents import load
@@ -34,7 +35,6 @@ from kschedctl.sources.provenance import COMMAND_LINE
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change, Delete
-from kschedctl.workloads import WorkloadKey
 
 _MAX_FIXES: Final = 4
 """Each takes a few renderings and a run of the gate."""

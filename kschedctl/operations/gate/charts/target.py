@@ -11,11 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.findings.checks.charts import HELM_REFUSES
+from kschedctl.diagnosis.findings.checks.deployed_charts import HISTORY_UNKNOWN
+from kschedctl.diagnosis.findings.finding import Finding
+from kschedctl.diagnosis.findings.wording import titles_of
 from kschedctl.errors import UsageError
-from kschedctl.findings.checks.charts import HELM_REFUSES
-from kschedctl.findings.checks.deployed_charts import HISTORY_UNKNOWN
-from kschedctl.findings.finding import Finding
-from kschedctl.findings.wording import titles_of
 from kschedctl.gitops.charts.capabilities import Capabilities
 from kschedctl.gitops.charts.client import ChartClient
 from kschedctl.gitops.charts.template_edits import Assumptions
@@ -28,7 +29,6 @@ from kschedctl.reports.model import API_VERSION
 from kschedctl.simulation.session import Session
 from kschedctl.sources.charts import HelmAction, HelmRun, RenderedChart, RevisionRecord
 from kschedctl.sources.content import CHART_PREFIX
-from kschedctl.workloads import WorkloadKey
 
 _VERSION: Final = r"v?\d+\.\d+\.\d"
 _CREATED_NAMESPACE: Final = "# The namespace of --create-namespace"

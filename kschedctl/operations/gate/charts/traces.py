@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import Final
 
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.gitops.charts.template_edits import KnownObjects
 from kschedctl.gitops.documents import CLUSTER_SCOPED, Object, get, key_of, objects_in, parse, strings_in
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
@@ -19,8 +21,6 @@ from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.operations.cluster import Cluster
 from kschedctl.products.deploy_tools import HELM, helm_owner
 from kschedctl.sources.charts import HelmRun
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.workload import pod_template
 
 _LISTED_TYPES: Final = (
     *(CronJob, DaemonSet, Deployment, StatefulSet),

@@ -13,13 +13,13 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kschedctl.control_plane.workloads import WorkloadKey
 from kschedctl.gitops.charts.package import ChartFiles, subcharts
 from kschedctl.gitops.charts.secrecy import is_scheduling_field
 from kschedctl.gitops.charts.values import UserValues, ValueChange, has_key, value_of
 from kschedctl.gitops.documents import SOURCE, Object, get
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.untyped_data import scalars_in
-from kschedctl.workloads import WorkloadKey
 
 _MAX_RENDERINGS: Final = 10
 """For one field."""

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.diagnosis.findings.subjects import NodeAutoscaling
 from kschedctl.errors import KschedError
-from kschedctl.findings.subjects import NodeAutoscaling
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import add_causes
 from kschedctl.operations.shared.inputs.prepared import checked_scale_up

@@ -8,22 +8,28 @@ from typing import TYPE_CHECKING, TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import fix_errors
-from kschedctl.causes.base import BlockCause, BlockedWorkload, named
-from kschedctl.causes.chain.blocked_cluster import BlockedCluster
-from kschedctl.causes.diagnosis.blocked import blocked_workloads
-from kschedctl.causes.diagnosis.diagnose import diagnose
-from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.pods.daemon_sets import DaemonSetRejection, with_reasons_of_all_pods
-from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.controllers import RolloutStuck, stuck_rollout_cause
-from kschedctl.causes.stages.evictions import blocked_evictions
-from kschedctl.causes.stages.gangs import gang_wordings
-from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.findings.checks.kinds import NOT_JUDGED
-from kschedctl.findings.unread_kinds import WAITING_CODES
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.revisions import superseding_deployment
+from kschedctl.diagnosis.advice.best_effort import fix_errors
+from kschedctl.diagnosis.causes.base import BlockCause, BlockedWorkload, named
+from kschedctl.diagnosis.causes.chain.blocked_cluster import BlockedCluster
+from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.diagnosis.causes.diagnosis.diagnose import diagnose
+from kschedctl.diagnosis.causes.facts import PodFacts
+from kschedctl.diagnosis.causes.pods.daemon_sets import DaemonSetRejection, with_reasons_of_all_pods
+from kschedctl.diagnosis.causes.stages.base import StageCause
+from kschedctl.diagnosis.causes.stages.controllers import RolloutStuck, stuck_rollout_cause
+from kschedctl.diagnosis.causes.stages.evictions import blocked_evictions
+from kschedctl.diagnosis.causes.stages.gangs import gang_wordings
+from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
+from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
+from kschedctl.diagnosis.findings.checks.kinds import NOT_JUDGED
+from kschedctl.diagnosis.findings.unread_kinds import WAITING_CODES
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.pod import Pod
@@ -36,9 +42,6 @@ from kschedctl.reports.facts.build import reports_with_facts
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes
 from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
@@ -47,9 +50,6 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.risks.disruption import Disruption, pending_first
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.whatif.unstarted_pods import unstarted_in_question
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.revisions import superseding_deployment
 
 if TYPE_CHECKING:
     from kschedctl.reports.explain.model import Explanation
@@ -78,7 +78,7 @@ def blocked_cluster(
 
 
 def _can_roll_back(cluster: Cluster, workload: WorkloadKey, replica_set: str) -> bool:
-    from kschedctl.advice.rollbacks import rollback_completes  # few causes have a rollback
+    from kschedctl.diagnosis.advice.rollbacks import rollback_completes  # few causes have a rollback
 
     with fix_errors():
         return rollback_completes(workload, replica_set, cluster.session, cluster.records.store)
@@ -86,7 +86,7 @@ def _can_roll_back(cluster: Cluster, workload: WorkloadKey, replica_set: str) ->
 
 
 def _repair_fails(cluster: Cluster, agent: WorkloadKey, repair: Operation) -> bool:
-    from kschedctl.advice.agent_repairs import repair_fails  # few causes are about a node agent
+    from kschedctl.diagnosis.advice.agent_repairs import repair_fails  # few causes are about a node agent
 
     return cluster.options.fixes and repair_fails(agent, repair, cluster.session)
 

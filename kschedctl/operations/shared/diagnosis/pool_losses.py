@@ -9,10 +9,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload, named
-from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.findings.checks.cuts import cut_findings
-from kschedctl.findings.subjects import Disruptions
+from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload, named
+from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
+from kschedctl.diagnosis.findings.checks.cuts import cut_findings
+from kschedctl.diagnosis.findings.subjects import Disruptions
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.risk_causes import Diagnoser
@@ -28,7 +29,6 @@ from kschedctl.whatif.risks.failure_tolerance import FailureTolerance, FatalFail
 from kschedctl.whatif.risks.loss_judge import LossJudge
 from kschedctl.whatif.risks.loss_simulator import outcome_of
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads.workload import WorkloadKey
 
 _NODES_IF_FAILING: Final = 30
 _ALL_PODS: Final = FailureTolerance()

@@ -7,16 +7,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.diagnosis.other_schedulers import scheduler_refusal
-from kschedctl.causes.reasons import main_reason
-from kschedctl.causes.stages.base import StageCause
-from kschedctl.causes.stages.controllers import ReplicasTogether, stuck_rollout_cause
-from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST, spread_step
-from kschedctl.findings.checks.jobs import JOB_FAILS
-from kschedctl.findings.checks.volumes import multi_attach
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.base import BlockedWorkload
+from kschedctl.diagnosis.causes.diagnosis.other_schedulers import scheduler_refusal
+from kschedctl.diagnosis.causes.reasons import main_reason
+from kschedctl.diagnosis.causes.stages.base import StageCause
+from kschedctl.diagnosis.causes.stages.controllers import ReplicasTogether, stuck_rollout_cause
+from kschedctl.diagnosis.causes.stages.registry import cause_of_reason
+from kschedctl.diagnosis.findings.checks.failures import CONTROL_PLANE_LOST, spread_step
+from kschedctl.diagnosis.findings.checks.jobs import JOB_FAILS
+from kschedctl.diagnosis.findings.checks.volumes import multi_attach
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.node import Node, is_unreachable
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
@@ -31,8 +34,6 @@ from kschedctl.reports.blocked_by import blocked_by_caveat, wording_of
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.summaries import caveat_of
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.framework.rejection_cause import SHORTAGES, CauseCode
 from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
@@ -46,7 +47,6 @@ from kschedctl.whatif.risks.effects import DisruptionKind, RiskEffect
 from kschedctl.whatif.risks.likelihood import RiskImpact
 from kschedctl.whatif.scenarios.baseline import blocking_reasons, by_workload
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 _MAX_DIAGNOSES: Final = 40
 """Further workloads get the symptom that their pod's attempt shows."""

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
+from kschedctl.diagnosis.advice.fix import Fix
 from kschedctl.objects.phrases import as_sentence, join_sentences, lower_first
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.wording import Wording

@@ -14,10 +14,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.definitions import change_target
-from kschedctl.advice.question import NO_BETTER, FixOutcome
-from kschedctl.advice.sources.proposal_steps import step_of_proposal
-from kschedctl.causes.base import key_of_named
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.definitions import change_target
+from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
+from kschedctl.diagnosis.advice.sources.proposal_steps import step_of_proposal
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.objects.proposal import Proposal
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.wording import Wording
@@ -32,7 +33,6 @@ from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_TESTED: Final = 3
 """Each test costs as much as the question, and the default view has the advice of only the first problem."""

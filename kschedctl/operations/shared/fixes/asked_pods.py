@@ -9,12 +9,18 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.question import FailedSimulation, FixOutcome, TrialInputs
-from kschedctl.advice.trials import trial_options
-from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.causes.steps.edits import Reference
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.controllers import is_recreated
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import pod_template
+from kschedctl.diagnosis.advice.question import FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.diagnosis.advice.trials import trial_options
+from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
+from kschedctl.diagnosis.causes.steps.edits import Reference
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -24,8 +30,6 @@ from kschedctl.operations.shared.fixes.questions import failures_of_checks
 from kschedctl.operations.shared.inputs.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES
 from kschedctl.reports.model import Caveat
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -35,10 +39,6 @@ from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import pod_template
 
 _ROLLOUT_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
 _SCALABLE: Final = (Deployment, StatefulSet, ReplicaSet, ReplicationController)

@@ -8,29 +8,31 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.control_plane import spared_nodes
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
-from kschedctl.advice.pod_trial import Allows, any_steps, prepare_pod_trial
-from kschedctl.advice.question import PodToFix
-from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.advice.sources.question_steps import autoscale_step
-from kschedctl.causes.base import BlockCause, FixOrder
-from kschedctl.causes.steps.candidate import CandidateSteps
-from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.edits import ObjectCreation, Reference
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.findings.checks.cluster_input import uncollected_claims
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision
+from kschedctl.control_plane.workloads import Ownership
+from kschedctl.control_plane.workloads.workload import replica_count
+from kschedctl.diagnosis.advice.control_plane import spared_nodes
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.patch_target import PatchTarget, patch_target_for_pods
+from kschedctl.diagnosis.advice.pod_trial import Allows, any_steps, prepare_pod_trial
+from kschedctl.diagnosis.advice.question import PodToFix
+from kschedctl.diagnosis.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.diagnosis.advice.sources.question_steps import autoscale_step
+from kschedctl.diagnosis.causes.base import BlockCause, FixOrder
+from kschedctl.diagnosis.causes.steps.candidate import CandidateSteps
+from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
+from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.edits import ObjectCreation, Reference
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.inspectors import newly_unschedulable_nodes
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -38,8 +40,6 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import Ownership
-from kschedctl.workloads.workload import replica_count
 
 
 class CandidateFinder(Struct, frozen=True):
@@ -99,7 +99,7 @@ class CandidateFinder(Struct, frozen=True):
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
-        from kschedctl.advice.group_candidates import group_suggestions  # most clusters have no pod groups
+        from kschedctl.diagnosis.advice.group_candidates import group_suggestions  # most clusters have no pod groups
 
         advice = group_suggestions(
             session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.question import FixOutcome
-from kschedctl.advice.search.proof import restated
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import WorkloadKey
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.question import FixOutcome
+from kschedctl.diagnosis.advice.search.proof import restated
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.build import fix_report
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import AddNode
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import WorkloadKey
 
 
 @best_effort

@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
-from kschedctl.advice.question import FixOutcome
-from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.diagnosis.advice.question import FixOutcome
+from kschedctl.diagnosis.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.operations.shared.standing import Standing
 from kschedctl.reports.model import Caveat
 

@@ -13,9 +13,9 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.search.proof import with_doubt
-from kschedctl.causes.steps.fix_keys import FixKey
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.search.proof import with_doubt
+from kschedctl.diagnosis.causes.steps.fix_keys import FixKey
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.fixes import FixReport
 from kschedctl.reports.suggest.compat_keys import remedy_reports

@@ -7,12 +7,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.question import TrialInputs
-from kschedctl.advice.trials import trial_options
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.diagnosis.blocked import blocked_workloads
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.diagnosis.advice.best_effort import candidate_errors
+from kschedctl.diagnosis.advice.question import TrialInputs
+from kschedctl.diagnosis.advice.trials import trial_options
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis import blocked
 from kschedctl.operations.shared.fixes.advice_trials import AdviceTrials, has_untested_advice

@@ -7,10 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import (
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.workloads import WorkloadKey, replica_count
+from kschedctl.diagnosis.advice.best_effort import best_effort, candidate_errors
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.question import (
     NO_BETTER,
     STILL_FAILS,
     FailedSimulation,
@@ -19,13 +22,13 @@ from kschedctl.advice.question import (
     TrialInputs,
     TrialQuestion,
 )
-from kschedctl.advice.search.loop import find_fixes
-from kschedctl.advice.search.proof import FixQuestion, limited_by
-from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.advice.sources.start_steps import replacement_steps
-from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options, without_preemption
-from kschedctl.causes.base import BlockCause, key_of_named
-from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind
+from kschedctl.diagnosis.advice.search.loop import find_fixes
+from kschedctl.diagnosis.advice.search.proof import FixQuestion, limited_by
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.advice.sources.start_steps import replacement_steps
+from kschedctl.diagnosis.advice.trials import MIN_RUNS, Trials, trial_options, without_preemption
+from kschedctl.diagnosis.causes.base import BlockCause, key_of_named
+from kschedctl.diagnosis.causes.steps.kinds import NODE_KINDS, FixKind
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.fixes.asked_pods import AskedPods
@@ -37,15 +40,12 @@ from kschedctl.operations.shared.inputs.prepared import head_of
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import ChainRoot
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey, replica_count
 
 _ORDERS: Final = 4
 

@@ -9,11 +9,15 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.definitions import Definitions
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.question import (
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.advice.definitions import Definitions
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.fix_admission import FixAdmission
+from kschedctl.diagnosis.advice.question import (
     NO_BETTER,
     STILL_FAILS,
     FailedSimulation,
@@ -22,18 +26,18 @@ from kschedctl.advice.question import (
     TrialInputs,
     TrialQuestion,
 )
-from kschedctl.advice.search.loop import find_fixes
-from kschedctl.advice.search.proof import FixQuestion, limited_by, pdb_fix, without_repeated_changes
-from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.advice.sources.pdb_steps import pdb_trials
-from kschedctl.advice.sources.priority_steps import priority_options
-from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
-from kschedctl.causes.stages.quota import causes_with_unstarted_pods
-from kschedctl.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
-from kschedctl.causes.steps.step import Steps, changes_of
+from kschedctl.diagnosis.advice.search.loop import find_fixes
+from kschedctl.diagnosis.advice.search.proof import FixQuestion, limited_by, pdb_fix, without_repeated_changes
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.advice.sources.pdb_steps import pdb_trials
+from kschedctl.diagnosis.advice.sources.priority_steps import priority_options
+from kschedctl.diagnosis.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
+from kschedctl.diagnosis.causes.stages.quota import causes_with_unstarted_pods
+from kschedctl.diagnosis.causes.steps.kinds import NODE_KINDS, FixKind, FixScope
+from kschedctl.diagnosis.causes.steps.step import Steps, changes_of
+from kschedctl.diagnosis.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.errors import UsageError
-from kschedctl.findings.checks.drains import DRAIN_BLOCKED_BY_PDB
-from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.proposal import Proposal
 from kschedctl.operations.cluster import Cluster
@@ -46,8 +50,6 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.compat_keys import with_fixes, with_pod_fixes
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -58,8 +60,6 @@ from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import DisruptionKind
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 ReportT = TypeVar("ReportT", "Simulation", "Drain")
 Ask = Callable[[Sequence[Change]], FixOutcome]

@@ -9,17 +9,17 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.question import STILL_FAILS, FailedSimulation, FixOutcome, TrialInputs
-from kschedctl.advice.search.proof import limited_by
-from kschedctl.causes.base import key_of_named
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.question import STILL_FAILS, FailedSimulation, FixOutcome, TrialInputs
+from kschedctl.diagnosis.advice.search.proof import limited_by
+from kschedctl.diagnosis.causes.base import key_of_named
 from kschedctl.operations.shared.fixes.questions import Advice, failures_of_checks
 from kschedctl.operations.shared.inputs.prepared import PreparedSimulation
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.recency import Staleness
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 
 def with_recent_first(

@@ -11,11 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.question import NO_BETTER, FixOutcome
-from kschedctl.apiserver.request import Refused
-from kschedctl.causes.steps.kinds import FixKind
-from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.control_plane.apiserver.request import Refused
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.diagnosis.advice.best_effort import candidate_errors
+from kschedctl.diagnosis.advice.question import NO_BETTER, FixOutcome
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.core import PodDisruptionBudget
@@ -33,7 +34,6 @@ from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from kschedctl.workloads import WorkloadKey, workload_key
 
 _MAX_TRIED_NODES: Final = 3
 _POD_ANNOTATIONS: Final = ("spec", "template", "metadata", "annotations")

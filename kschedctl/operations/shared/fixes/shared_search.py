@@ -11,12 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.fix import Fix
-from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.causes.steps.candidate_fix import placed_on
-from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.diagnosis.advice.best_effort import best_effort, candidate_errors
+from kschedctl.diagnosis.advice.fix import Fix
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.causes.steps.candidate_fix import placed_on
+from kschedctl.diagnosis.causes.steps.context import as_unbound_pod
+from kschedctl.diagnosis.causes.steps.kinds import FixKind
 from kschedctl.operations.shared.fixes.pod_questions import candidates_for, fixes_for_all
 from kschedctl.operations.shared.inputs.apply_changes import with_changes_applied
 from kschedctl.operations.shared.inputs.pod_selection import PendingList, PodEvaluationRequest

@@ -7,7 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
@@ -22,8 +24,6 @@ from kschedctl.whatif.changes.object_changes import DefinitionPatch, cluster_cha
 from kschedctl.whatif.changes.targets import object_exists
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.whatif.waiting_pods import KeepPlaces
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _NO_RELEASE: Final = ManifestSet()
 

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from kschedctl.control_plane.workloads.manifest_set import REFERENCED_KINDS, ManifestSet, record_of
+from kschedctl.control_plane.workloads.release import is_hook
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.operations.cluster import Cluster
@@ -16,8 +18,6 @@ from kschedctl.sources.namespacing import DefaultNamespace
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.whatif.base_revision import with_unchanged_resources
 from kschedctl.whatif.manifests import load_manifests
-from kschedctl.workloads.manifest_set import REFERENCED_KINDS, ManifestSet, record_of
-from kschedctl.workloads.release import is_hook
 
 
 def as_applied_by_helm(manifests: ManifestSet, chart: RenderedChart, cluster: Cluster) -> ManifestSet:

@@ -7,25 +7,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.diagnosis.diagnose import diagnose
-from kschedctl.causes.diagnosis.other_schedulers import scheduler_refusal
-from kschedctl.causes.facts import PodFacts
-from kschedctl.causes.pools.scale_up import with_pool_reasons
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
+from kschedctl.control_plane.scheduler.volumes.claims import claim_class_name
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.diagnosis.diagnose import diagnose
+from kschedctl.diagnosis.causes.diagnosis.other_schedulers import scheduler_refusal
+from kschedctl.diagnosis.causes.facts import PodFacts
+from kschedctl.diagnosis.causes.pools.scale_up import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.simulate.pending_inspection import Inspection, Inspector
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.simulation.records import Record
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
 
 _MAX_TRACED: Final = 50
 

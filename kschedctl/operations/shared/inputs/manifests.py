@@ -7,25 +7,25 @@ from typing import TYPE_CHECKING, BinaryIO, cast
 
 from msgspec.structs import replace
 
-from kschedctl.admission.pod_groups import new_group_problems
-from kschedctl.admission.rejection import FieldProblem
+from kschedctl.control_plane.admission.pod_groups import new_group_problems
+from kschedctl.control_plane.admission.rejection import FieldProblem
+from kschedctl.control_plane.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads import Workload as AnyWorkload
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import key_of
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
 from kschedctl.simulation.session import admission_context
 from kschedctl.sources.charts import RenderedChart
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.evaluation.candidates import api_version_errors
 from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
-from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads import Workload as AnyWorkload
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import key_of
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change
@@ -128,7 +128,7 @@ def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, clu
 def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
     for obj, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
         if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
-            from kschedctl.admission.validation.workloads import workload_problems
+            from kschedctl.control_plane.admission.validation.workloads import workload_problems
 
             merge = manifest_set.merges.get(key_of(obj))
             for problem in workload_problems(obj):

@@ -7,9 +7,9 @@ from typing import Any, Self
 
 from msgspec.structs import fields, replace
 
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
 from kschedctl.objects.choices import WithChoices
 from kschedctl.objects.meta import TopLevel
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import cluster_changes

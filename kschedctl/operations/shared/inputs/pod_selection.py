@@ -9,18 +9,28 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.causes.base import named
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.scheduler.cache.mutation.existing_pods import find_workload, root_owner
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.control_plane.scheduler.framework.recorded_message import recorded_scheduler_message
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.readiness import is_ready
+from kschedctl.control_plane.workloads.replica_bounds import Autoscaler, scale_target_key
+from kschedctl.control_plane.workloads.revisions import outdated_pods
+from kschedctl.control_plane.workloads.stateful_set import replicas_among
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.findings.checks.admission import write_findings
+from kschedctl.diagnosis.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
+from kschedctl.diagnosis.findings.checks.daemon_sets import skipped_nodes
+from kschedctl.diagnosis.findings.checks.failed_lists import failed_list_findings
+from kschedctl.diagnosis.findings.checks.handwritten import supplied_pods, workloads_without_pods
+from kschedctl.diagnosis.findings.checks.quotas import exceeded_quotas
+from kschedctl.diagnosis.findings.finding import Weight
+from kschedctl.diagnosis.findings.kind_roles import Activity
+from kschedctl.diagnosis.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.checks.admission import write_findings
-from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
-from kschedctl.findings.checks.daemon_sets import skipped_nodes
-from kschedctl.findings.checks.failed_lists import failed_list_findings
-from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
-from kschedctl.findings.checks.quotas import exceeded_quotas
-from kschedctl.findings.finding import Weight
-from kschedctl.findings.kind_roles import Activity
-from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import as_sentence
@@ -41,10 +51,6 @@ from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadProgress, WorkloadSummary
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
-from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, root_owner
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import waits_for_group
@@ -60,15 +66,9 @@ from kschedctl.whatif.evaluation.candidates import (
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate, resolve_reference
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
-from kschedctl.workloads.revisions import outdated_pods
-from kschedctl.workloads.stateful_set import replicas_among
 
 if TYPE_CHECKING:
-    from kschedctl.advice.fix import Fix
+    from kschedctl.diagnosis.advice.fix import Fix
     from kschedctl.operations.shared.inputs.scale_up import PodScaleUp
 
 
@@ -316,7 +316,7 @@ def _during_rollout(request: PodEvaluationRequest, workload: Workload) -> PodEva
     blocking_stages = _blocking_stages(cluster, pod)
     if not (blocking_stages or is_recreated):
         return request
-    from kschedctl.findings.checks.rollouts import old_pods_deleted  # most pods fit beside the old ones
+    from kschedctl.diagnosis.findings.checks.rollouts import old_pods_deleted  # most pods fit beside the old ones
     from kschedctl.whatif.old_pods import pods_deleted_by_rollout, without_pods
 
     best_request = request

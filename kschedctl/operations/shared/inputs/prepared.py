@@ -9,8 +9,10 @@ from typing import Any, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.findings.required_kinds import Effects
+from kschedctl.diagnosis.findings.subjects import NodeAutoscaling, SettledCluster, Subject
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -19,7 +21,6 @@ from kschedctl.operations.shared.inputs.options import SimulationOptions
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_text import describe_change
@@ -27,7 +28,6 @@ from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, changed_cluster
-from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class PreparedSimulation(Struct, frozen=True, dict=True):

@@ -7,27 +7,27 @@ from collections.abc import Callable, Container, Iterator
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.findings.checks.queues import admission_findings
-from kschedctl.findings.finding import Finding
-from kschedctl.kueue.diagnosis import owner_key, recorded_status
-from kschedctl.kueue.unmodeled import UnmodeledFeatures
-from kschedctl.kueue.wording import recorded_wait_wording
-from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.kueue.diagnosis import owner_key, recorded_status
+from kschedctl.control_plane.kueue.unmodeled import UnmodeledFeatures
+from kschedctl.control_plane.kueue.wording import recorded_wait_wording
+from kschedctl.control_plane.kueue.workload_info import WorkloadInfo
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.control_plane.workloads import WorkloadKey, workload_key
+from kschedctl.control_plane.workloads.job import concurrent_pods, expand_job
+from kschedctl.control_plane.workloads.queued_jobs import queued_job
+from kschedctl.diagnosis.findings.checks.queues import admission_findings
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.kueue.build import cause_text, kueue_decision, without_workload
 from kschedctl.reports.kueue.model import KueueDecision
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.queue_admission import RECORDED_WAIT, QueueAdmission, try_admission
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.job import concurrent_pods, expand_job
-from kschedctl.workloads.queued_jobs import queued_job
 
 
 class WaitingWorkload(Struct, frozen=True):

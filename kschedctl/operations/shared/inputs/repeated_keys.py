@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.apiserver.apply_method import ApplyMethods
+from kschedctl.control_plane.apiserver.apply_method import ApplyMethods
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.release import Release
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.repository import Repository
 from kschedctl.whatif.ordered_bundles import is_in_bundle
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.release import Release
 
 
 def repeated_key_errors(

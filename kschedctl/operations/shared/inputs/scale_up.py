@@ -7,15 +7,15 @@ from contextlib import contextmanager
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.autoscaling.results import ScaleUp
+from kschedctl.control_plane.admission.rejection import AdmissionRejection
+from kschedctl.control_plane.autoscaling.results import ScaleUp
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cycle.decision import Outcome
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.inputs.prepared import checked_scale_up
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.nodes import start_nodes
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod

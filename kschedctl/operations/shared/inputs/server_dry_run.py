@@ -10,15 +10,20 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.admission.dry_run import (
+from kschedctl.control_plane.admission.dry_run import (
     DryRunAnswer,
     DryRunOutcome,
     DryRunResults,
     ObjectName,
     depends_on,
 )
-from kschedctl.admission.validation.field import Field
-from kschedctl.apiserver.policies.documents import with_controller_fields
+from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.apiserver.policies.documents import with_controller_fields
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.release import Release
+from kschedctl.control_plane.workloads.workload import pod_template
 from kschedctl.live.dry_run import Document, DryRunClient, Reply
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import DryRunPod, ManifestPodSpec, with_pod_spec, without_manifest
@@ -33,11 +38,6 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.recreation import deleted_manifests
 from kschedctl.whatif.evaluation.candidates import template_pod
-from kschedctl.workloads import WORKLOAD_TYPES, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import pod_template
 
 _THREADS: Final = 8
 _NEVER_SENT: Final = ("Secret", "Eviction")

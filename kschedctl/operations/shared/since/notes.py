@@ -8,11 +8,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.base import named
-from kschedctl.causes.since.difference import StateDifference
-from kschedctl.causes.steps.suspect import SuspectField, Tokens, field_label
-from kschedctl.findings.checks.earlier_state import CHANGED, FAILED_TOO, UNEXPLAINED
-from kschedctl.findings.finding import Finding
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.causes.base import named
+from kschedctl.diagnosis.causes.since.difference import StateDifference
+from kschedctl.diagnosis.causes.steps.suspect import SuspectField, Tokens, field_label
+from kschedctl.diagnosis.findings.checks.earlier_state import CHANGED, FAILED_TOO, UNEXPLAINED
+from kschedctl.diagnosis.findings.finding import Finding
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer_tokens, split_pointer
 from kschedctl.objects.phrases import format_names
@@ -20,8 +22,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.units import format_quantity
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 _WITH_PODS: Final = ("Pod", *(kind.__name__ for kind in WORKLOAD_TYPES))
 _MAX_FURTHER_FIELDS: Final = 5

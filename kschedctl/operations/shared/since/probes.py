@@ -8,12 +8,16 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from kschedctl.advice.trials import trial_options
-from kschedctl.causes.since.rewind import Rewound
-from kschedctl.findings.subjects import SettledCluster
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.controllers import is_recreated
+from kschedctl.control_plane.workloads.replica_sets import with_changed_template
+from kschedctl.control_plane.workloads.workload import key_of
+from kschedctl.diagnosis.advice.trials import trial_options
+from kschedctl.diagnosis.causes.since.rewind import Rewound
+from kschedctl.diagnosis.findings.subjects import SettledCluster
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.operations.cluster import Cluster
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
 from kschedctl.whatif.changes.changes import Change
@@ -21,10 +25,6 @@ from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.search import affected_workloads
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_recreated
-from kschedctl.workloads.replica_sets import with_changed_template
-from kschedctl.workloads.workload import key_of
 
 
 class Probe(Protocol):

@@ -10,13 +10,16 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.autoscaling.settings import LoadedCluster
-from kschedctl.causes.base import key_of_named
-from kschedctl.causes.since.culprits import culprit_sets
-from kschedctl.causes.since.difference import StateDifference
-from kschedctl.causes.since.restorations import restoration_of
-from kschedctl.causes.since.rewind import Rewinder, Rewound
+from kschedctl.control_plane.autoscaling.settings import LoadedCluster
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.diagnosis.advice.best_effort import best_effort
+from kschedctl.diagnosis.causes.base import key_of_named
+from kschedctl.diagnosis.causes.since.culprits import culprit_sets
+from kschedctl.diagnosis.causes.since.difference import StateDifference
+from kschedctl.diagnosis.causes.since.restorations import restoration_of
+from kschedctl.diagnosis.causes.since.rewind import Rewinder, Rewound
 from kschedctl.errors import KschedError
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.report_object import Setting
@@ -25,12 +28,9 @@ from kschedctl.operations.shared.since.notes import NoCulprit, Outcome, notes_ab
 from kschedctl.operations.shared.since.probes import Probe, SimulationProbe
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.sources.input_time import input_time
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationSpec
-from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
 
 BlockedSettings = Mapping[WorkloadKey, Sequence[Setting]]
 """The blocked workloads, each with the settings of its cause."""

@@ -7,8 +7,10 @@ from collections.abc import Callable, Set
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.causes.diagnosis.blocked import blocked_workloads
-from kschedctl.causes.since.rewind import Rewound
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.diagnosis.causes.diagnosis.blocked import blocked_workloads
+from kschedctl.diagnosis.causes.since.rewind import Rewound
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.shared.diagnosis.blocked import blocked_cluster, blocked_in
@@ -22,11 +24,9 @@ from kschedctl.operations.shared.since.search import SinceResult, blocked_settin
 from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts
-from kschedctl.workloads import WorkloadKey
 
 _Explain = Callable[[PodEvaluationRequest], Explanation]
 

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.disruption_budgets import PdbState

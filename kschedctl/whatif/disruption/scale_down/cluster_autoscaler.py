@@ -10,17 +10,22 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
-from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
-from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable
-from kschedctl.autoscaling.cluster_autoscaler.pending_pods import (
+from kschedctl.control_plane.admission.admitted_pod import AdmittedPod
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import autoscaler_objects
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.limits import cluster_limits
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.pending_pods import (
     counts_as_daemon_set_pod,
     is_expendable,
     select_unschedulable_pods,
 )
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.scheduler.cache.pod_table import PodRecord
+from kschedctl.control_plane.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.control_plane.scheduler.cache.state import ClusterState
+from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
+from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.objects.apps import DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
@@ -32,10 +37,6 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.units import amount_phrase, format_resource_amount
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
-from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.controllers.node_autoscalers import unschedulable_pods
@@ -43,7 +44,6 @@ from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.node_edits import with_taint
 from kschedctl.simulation.session import as_unbound
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
-from kschedctl.workloads.controllers import is_static_pod
 
 _CONTROLLERS: Final[Mapping[str, type[TopLevel]]] = {
     kind.__name__: kind for kind in (ReplicaSet, ReplicationController, StatefulSet, Job, DaemonSet)

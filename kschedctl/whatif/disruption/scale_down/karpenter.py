@@ -8,9 +8,11 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import Final
 
-from kschedctl.autoscaling.karpenter.consolidation import EMPTY_NODE_COST, disruption_cost, is_moved
-from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.karpenter.consolidation import EMPTY_NODE_COST, disruption_cost, is_moved
+from kschedctl.control_plane.autoscaling.karpenter.pod_batch import has_do_not_disrupt
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
+from kschedctl.control_plane.workloads.controllers import is_static_pod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT, NodePool, NodePoolBudget
@@ -21,12 +23,10 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.products.add_on_versions import CHEAP_NODE_IS_EMPTY, KARPENTER
-from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
 from kschedctl.whatif.disruption.scale_down.karpenter_removal import KarpenterRemovals
-from kschedctl.workloads.controllers import is_static_pod
 
 _CRON_ALIASES: Final = {
     "@hourly": "0 * * * *",

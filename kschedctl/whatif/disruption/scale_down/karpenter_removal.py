@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.model import SPOT
-from kschedctl.autoscaling.karpenter.assumptions import cluster_caveats
-from kschedctl.autoscaling.karpenter.consolidation import (
+from kschedctl.control_plane.autoscaling.instance_types.model import SPOT
+from kschedctl.control_plane.autoscaling.karpenter.assumptions import cluster_caveats
+from kschedctl.control_plane.autoscaling.karpenter.consolidation import (
     MIN_BALANCED_SCORE,
     MIN_SPOT_OPTIONS,
     cheaper_options,
@@ -19,10 +19,10 @@ from kschedctl.autoscaling.karpenter.consolidation import (
     is_spot_to_spot,
     node_price,
 )
-from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
-from kschedctl.autoscaling.karpenter.pins import Pin, PinKind
-from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
-from kschedctl.autoscaling.karpenter.provisioner import Provisioner
+from kschedctl.control_plane.autoscaling.karpenter.hosts import PlannedClaim
+from kschedctl.control_plane.autoscaling.karpenter.pins import Pin, PinKind
+from kschedctl.control_plane.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
+from kschedctl.control_plane.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.objects.karpenter import UNREAD_SETTING, NodePool
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, NODE_POOL
 from kschedctl.objects.node import Node

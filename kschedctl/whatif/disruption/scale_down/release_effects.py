@@ -7,16 +7,17 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from kschedctl.autoscaling.karpenter.requirements import build_terms
-from kschedctl.autoscaling.karpenter.settings import preference_policy
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.karpenter.requirements import build_terms
+from kschedctl.control_plane.autoscaling.karpenter.settings import preference_policy
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.scheduler.cycle.options import SchedulingOptions
+from kschedctl.control_plane.scheduler.framework.configuration.duration import parse_duration
+from kschedctl.control_plane.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
@@ -27,7 +28,6 @@ from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.simulate import SimulationSpec
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _Effect = tuple[AutoscalerName, str, str]
 _KARPENTER = AutoscalerName.KARPENTER

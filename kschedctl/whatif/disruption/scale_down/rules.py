@@ -9,8 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
+from kschedctl.control_plane.autoscaling.results import AutoscalerName
+from kschedctl.control_plane.workloads.job import fails_after_evictions
 from kschedctl.objects.apps import Job
 from kschedctl.objects.cluster_autoscaler import SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodePool
@@ -30,7 +31,6 @@ from kschedctl.whatif.disruption.scale_down.blockers import (
 )
 from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
-from kschedctl.workloads.job import fails_after_evictions
 
 AutoscalerRules = KarpenterRules | ClusterAutoscalerRules
 _ELIGIBILITY_CODES: Final = (BlockerCode.DISABLED, BlockerCode.UTILIZATION, BlockerCode.NOT_INITIALIZED)

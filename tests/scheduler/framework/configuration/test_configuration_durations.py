@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kschedctl.scheduler.framework.configuration.duration import Duration, parse_duration
+from kschedctl.control_plane.scheduler.framework.configuration.duration import Duration, parse_duration
 
 SECOND = 10**9
 

@@ -3,10 +3,10 @@
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from kschedctl.control_plane.scheduler.framework.configuration import SchedulerConfiguration, effective_configuration
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, effective_configuration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import Data, configuration, load, plugins
 
 NAMES = sorted(IN_TREE.points)

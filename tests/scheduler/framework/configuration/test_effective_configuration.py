@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from kschedctl.scheduler.framework.configuration import effective_configuration
+from kschedctl.control_plane.scheduler.framework.configuration import effective_configuration
 from tests.support.configurations import Data, configuration, load, plugin_set, plugins, with_args
 
 CONFIGURATIONS = [

@@ -1,6 +1,6 @@
 import pytest
 
-from kschedctl.scheduler.framework.configuration import field_path_from_error
+from kschedctl.control_plane.scheduler.framework.configuration import field_path_from_error
 
 ENTRY = "strict decoding error: decoding .profiles[1].pluginConfig[2]: strict decoding error: "
 

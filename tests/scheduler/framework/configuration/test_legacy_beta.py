@@ -2,8 +2,12 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.configuration import (
+    NodeAffinityArgs,
+    NodeResourcesFitArgs,
+    PodTopologySpreadArgs,
+)
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import NodeAffinityArgs, NodeResourcesFitArgs, PodTopologySpreadArgs
 from tests.support.configurations import plugin_set
 from tests.support.legacy_configurations import beta, filters, loaded, profile_of, scores, translated
 

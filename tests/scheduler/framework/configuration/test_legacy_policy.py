@@ -2,14 +2,14 @@
 
 import pytest
 
-from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import (
+from kschedctl.control_plane.scheduler.framework.configuration import (
     InterPodAffinityArgs,
     NodeAffinityArgs,
     NodeResourcesFitArgs,
     PodTopologySpreadArgs,
     inconsistencies,
 )
+from kschedctl.errors import ConfigurationError
 from tests.support.legacy_configurations import (
     filters,
     loaded,

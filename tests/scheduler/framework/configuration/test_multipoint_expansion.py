@@ -2,13 +2,17 @@ from typing import Any
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.configuration.load import create_profiles
+from kschedctl.control_plane.scheduler.framework.configuration.merge import (
+    MergedPlugins,
+    merge_plugin_set,
+    merge_plugins,
+)
+from kschedctl.control_plane.scheduler.framework.configuration.types import PluginRef, Plugins, PluginSet
+from kschedctl.control_plane.scheduler.framework.configuration.validation import MergedProfile
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration.load import create_profiles
-from kschedctl.scheduler.framework.configuration.merge import MergedPlugins, merge_plugin_set, merge_plugins
-from kschedctl.scheduler.framework.configuration.types import PluginRef, Plugins, PluginSet
-from kschedctl.scheduler.framework.configuration.validation import MergedProfile
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
-from kschedctl.scheduler.framework.versions import DEFAULT
 from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins
 
 P = ExtensionPoint

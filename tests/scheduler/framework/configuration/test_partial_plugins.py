@@ -1,7 +1,7 @@
 import pytest
 
-from kschedctl.scheduler.framework.configuration import inconsistencies
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.configuration import inconsistencies
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import Data, configuration, load, plugin_set, plugins
 
 

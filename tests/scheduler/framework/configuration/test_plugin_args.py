@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from kschedctl.scheduler.framework.configuration import (
+from kschedctl.control_plane.scheduler.framework.configuration import (
     DefaultPreemptionArgs,
     DynamicResourcesArgs,
     InterPodAffinityArgs,
@@ -17,9 +17,9 @@ from kschedctl.scheduler.framework.configuration import (
     UtilizationShapePoint,
     VolumeBindingArgs,
 )
-from kschedctl.scheduler.framework.configuration.duration import Duration
-from kschedctl.scheduler.framework.configuration.plugin_args import RequestedToCapacityRatioParam
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.configuration.duration import Duration
+from kschedctl.control_plane.scheduler.framework.configuration.plugin_args import RequestedToCapacityRatioParam
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 PATH = "profiles[0].pluginConfig[0].args."

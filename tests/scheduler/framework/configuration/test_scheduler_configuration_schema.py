@@ -6,8 +6,8 @@ import msgspec
 import pytest
 from jsonschema import Draft202012Validator
 
-from kschedctl.scheduler.framework.configuration import effective_configuration
-from kschedctl.scheduler.framework.configuration.types import (
+from kschedctl.control_plane.scheduler.framework.configuration import effective_configuration
+from kschedctl.control_plane.scheduler.framework.configuration.types import (
     ClientConnection,
     Extender,
     KubeSchedulerConfiguration,
@@ -16,12 +16,14 @@ from kschedctl.scheduler.framework.configuration.types import (
     Plugins,
     TlsConfig,
 )
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 SCHEMA: Data = json.loads(
-    files("kschedctl.scheduler.framework").joinpath("scheduler-configuration.schema.json").read_text("utf-8")
+    files("kschedctl.control_plane.scheduler.framework")
+    .joinpath("scheduler-configuration.schema.json")
+    .read_text("utf-8")
 )
 VALIDATOR = Draft202012Validator(SCHEMA)
 

@@ -2,11 +2,11 @@
 
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint as P
+from kschedctl.control_plane.scheduler.framework.versions import feature_gates, get_version
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
-from kschedctl.scheduler.framework.versions import feature_gates, get_version
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.configurations import configuration, error_message, load, plugin_set, plugins
 
 VERSION = get_version("1.36")

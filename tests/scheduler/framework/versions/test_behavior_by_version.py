@@ -2,10 +2,10 @@
 
 import pytest
 
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_35 import VERSION as V1_35
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from tests.support.builders import column, decide, feasible, format_status, node, pod, profile, session
 
 DRIVER = "csi.example.com"

@@ -1,10 +1,10 @@
 import pytest
 
+from kschedctl.control_plane.scheduler.framework.versions import Version, feature_gates, parse_feature_gates
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.errors import UsageError
-from kschedctl.scheduler.framework.versions import Version, feature_gates, parse_feature_gates
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 
 
 @pytest.mark.parametrize(

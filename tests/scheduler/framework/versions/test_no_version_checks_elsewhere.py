@@ -57,8 +57,11 @@ def test_no_code_outside_the_versions_package_compares_versions() -> None:
 @pytest.mark.parametrize(
     "code",
     [
-        pytest.param("from kschedctl.scheduler.framework.versions.v1_36 import VERSION", id="the file of a version"),
-        pytest.param("import kschedctl.scheduler.framework.versions.v1_36", id="the same as a module"),
+        pytest.param(
+            "from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION",
+            id="the file of a version",
+        ),
+        pytest.param("import kschedctl.control_plane.scheduler.framework.versions.v1_36", id="the same as a module"),
         pytest.param("if version is V1_36: pass", id="identity"),
         pytest.param("newest = context.version == versions.NEWEST", id="the newest"),
         pytest.param("if version.minor >= '1.36': pass", id="an order"),
@@ -75,7 +78,7 @@ def test_lint_detects_version_comparisons_and_imports(code: str) -> None:
     "code",
     [
         pytest.param(
-            "from kschedctl.scheduler.framework.versions import DEFAULT, SUPPORTED",
+            "from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, SUPPORTED",
             id="the versions there are",
         ),
         pytest.param("if context.facts.ties_are_random: pass", id="a fact"),

@@ -11,15 +11,21 @@ import pytest
 from msgspec.structs import replace
 
 import kschedctl
+from kschedctl.control_plane.scheduler.framework.configuration import load_configuration
+from kschedctl.control_plane.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.control_plane.scheduler.framework.versions import (
+    SUPPORTED,
+    DefaultPlugin,
+    Version,
+    feature_gates,
+    parse_version,
+)
+from kschedctl.control_plane.scheduler.framework.versions.gate_spec import OFF_ALPHA, ON_BETA
+from kschedctl.control_plane.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.control_plane.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.control_plane.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from kschedctl.control_plane.scheduler.plugins.registry import IN_TREE
 from kschedctl.errors import UnsupportedError
-from kschedctl.scheduler.framework.configuration import load_configuration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.versions import SUPPORTED, DefaultPlugin, Version, feature_gates, parse_version
-from kschedctl.scheduler.framework.versions.gate_spec import OFF_ALPHA, ON_BETA
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
-from kschedctl.scheduler.plugins.registry import IN_TREE
 from tests.support.builders import decide, node, pod, session
 
 
@@ -169,7 +175,7 @@ from .v1_38 import VERSION as V1_38
 VERSION = V1_38.successor("1.39", taint_reason_names_the_taint=True)
 """
 ASK_IT = """
-from kschedctl.scheduler.framework.versions import DEFAULT, SUPPORTED, parse_version
+from kschedctl.control_plane.scheduler.framework.versions import DEFAULT, SUPPORTED, parse_version
 print(DEFAULT, len(SUPPORTED), parse_version("v1.39.1").facts.taint_reason_names_the_taint)
 """
 

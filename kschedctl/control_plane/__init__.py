@@ -1,0 +1,1 @@
+"""The ports of real programs: the API server, the controllers, the scheduler, the node autoscalers and Kueue."""

@@ -1,0 +1,81 @@
+"""The one kind of repeated entry that a client-side apply cannot send.
+
+Its patch puts the variables of one name next to each other. If a variable between them is in the patch too,
+the API server rejects the patch, because its order differs from that of the manifest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from copy import deepcopy
+from typing import Any
+
+from kschedctl.control_plane.admission.rejection import RuleViolation
+from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.workloads import WORKLOAD_TYPES
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.control_plane.workloads.workload import pod_template
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.template_digest import CONTAINER_LISTS, compute_digest
+
+
+def patch_order_doubts(
+    document: Mapping[str, Any], live: TopLevel | None, release: ManifestSet
+) -> Iterator[RuleViolation]:
+    """Yield the repeated variables between which another one may change. A handwritten object shows no change."""
+    if not isinstance(live, WORKLOAD_TYPES) or live.metadata.is_handwritten:
+        return
+    path = ".".join(template_path(type(live).__name__))
+    template = Field("", document).at(path)
+    for container_name, variables in _variables_by_container(template).items():
+        for repeat, between in _separated_repeats(variables):
+            if base := release.base_document(document):
+                earlier = _variables_by_container(Field("", base).at(path)).get(container_name, [])
+                may_fail = _is_patched(repeat, earlier) and any(_is_patched(other, earlier) for other in between)
+            else:
+                may_fail = not _adds_only_repeats(template, pod_template(live).kschedctl_digest)
+            if may_fail:
+                yield RuleViolation(
+                    repeat.path,
+                    "the order in patch list doesn't match $setElementOrder list",
+                    rule="apply-may-fail",
+                    is_certain=False,
+                    flaw=f"lists {repeat['name'].text} twice in env",
+                    origin="a client-side apply fails on that if a variable between the two changes as well",
+                    next_step=f"Keep only one entry for {repeat['name'].text} in container {container_name}",
+                )
+
+
+def _containers(template: Field) -> list[Field]:
+    return [container for name in CONTAINER_LISTS for container in template["spec"][name].items]
+
+
+def _variables_by_container(template: Field) -> dict[str, list[Field]]:
+    return {container["name"].text: list(container["env"].items) for container in _containers(template)}
+
+
+def _separated_repeats(variables: list[Field]) -> Iterator[tuple[Field, list[Field]]]:
+    """Yield each variable that repeats an earlier one, with the others between them, if there are any."""
+    last_index: dict[str, int] = {}
+    for index, variable in enumerate(variables):
+        name = variable["name"].text
+        if between := variables[last_index.get(name, index) + 1 : index]:
+            yield variable, between
+        last_index[name] = index
+
+
+def _is_patched(variable: Field, earlier: list[Field]) -> bool:
+    """Return whether a patch has its own entry for a variable. A list that is new is sent as a whole."""
+    return bool(earlier) and all(variable.value != other.value for other in earlier)
+
+
+def _adds_only_repeats(template: Field, live_digest: str) -> bool:
+    """Return whether the digest proves that the live template has the same variables, apart from repeats."""
+    distinct = Field("", deepcopy(template.value))
+    for container in _containers(distinct):
+        first_by_name: dict[str, Any] = {}
+        for variable in container["env"].items:
+            first_by_name.setdefault(variable["name"].text, variable.value)
+        container.value["env"] = list(first_by_name.values())
+    return live_digest in (compute_digest(template.value), compute_digest(distinct.value))

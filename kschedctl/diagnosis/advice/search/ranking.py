@@ -1,0 +1,147 @@
+"""Order the fixes of one search by their drawbacks, and leave out those that add nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+from typing import Final, NamedTuple
+
+from kschedctl.diagnosis.advice.fix import Bearing, Fix, FixReach
+from kschedctl.diagnosis.advice.search_limits import SearchLimits
+from kschedctl.diagnosis.causes.steps.candidate import idea_key
+from kschedctl.diagnosis.causes.steps.costs import COSTS
+from kschedctl.diagnosis.causes.steps.description import causes_outage, gives_way, highest_risk
+from kschedctl.diagnosis.causes.steps.kinds import MISTAKE_KINDS, Approach, FixKind, Risk
+from kschedctl.diagnosis.causes.steps.step import ChangeStep, changes_of
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.loss import LossKind
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index
+
+_DIRECT_KINDS: Final = (*MISTAKE_KINDS, FixKind.EDIT, FixKind.QUOTA, FixKind.POOL_LIMIT)
+"""The kinds that are proposed only for the very field or limit that refuses the pods."""
+_BLUNT_KINDS: Final = (FixKind.SPREAD_DROP, FixKind.POD_LIMIT)
+"""The kinds that are worth offering only if no better fix works."""
+
+
+def ranked(fixes: Sequence[Fix], limits: SearchLimits, costs: Mapping[str, float] = COSTS) -> list[Fix]:
+    """Return the best few fixes, best first. The best of each approach is always among them."""
+    if any(fix.is_complete and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
+        fixes = [fix for fix in fixes if fix.is_complete or fix.candidates]
+    if any(fix.reach is not FixReach.PARTIAL and fix.risk is not Risk.DISRUPTIVE for fix in fixes):
+        fixes = [fix for fix in fixes if fix.reach is not FixReach.PARTIAL]
+    if any(fix.kinds[0] in (FixKind.AUTOSCALE, FixKind.POOL_LIMIT) for fix in fixes):
+        # An autoscaler already adds the nodes.
+        fixes = [fix for fix in fixes if fix.kinds[0] is not FixKind.NEW_NODE and not fix.steps[0].is_last_resort]
+    if all(fix.risk is Risk.DISRUPTIVE for fix in fixes):
+        # With no better fix, the cause's advice must lead, and not the removal of a sandbox.
+        fixes = [fix for fix in fixes if not fix.steps[0].loses(LossKind.SANDBOX)]
+        if not limits.allow_disruptive:  # A script may apply the first fix without reading it.
+            fixes = [fix for fix in fixes if not any(loss.destroys_data for step in fix.steps for loss in step.losses)]
+    if costs == COSTS:
+        ordered = sorted(fixes, key=_drawbacks)
+    else:  # A user who sets the costs gets the order that follows from them.
+        ordered = sorted(fixes, key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.cost))
+    best: list[Fix] = []
+    for fix, *_ in group_pairs((_effect_key(fix), fix) for fix in ordered).values():
+        is_new_approach = _approach(fix) not in map(_approach, best)
+        is_wanted = len(best) < limits.max_fixes or is_new_approach
+        if best and not limits.allow_disruptive and _goes_too_far(fix, best[0]):
+            continue
+        if not best or (is_wanted and is_alternative(fix.steps[0], best[0].steps[0], limits)):
+            best.append(fix)
+    return best
+
+
+def _approach(fix: Fix) -> Approach:
+    return Approach.of(fix.kinds[0], is_disruptive=fix.risk is Risk.DISRUPTIVE)
+
+
+def _goes_too_far(alternative: Fix, best: Fix) -> bool:
+    further_workloads = _edits_outside_release(alternative) - _edits_outside_release(best)
+    return alternative.kinds[0] in _BLUNT_KINDS or bool(further_workloads)
+
+
+def _edits_outside_release(fix: Fix) -> set[str]:
+    """Return the live workloads whose pod templates a fix for a release edits. Its author may not own them."""
+    if fix.scope != "question" or fix.definitions is None or not (release := fix.definitions.release.objects):
+        return set()
+    return {
+        change.reference
+        for change in changes_of(fix.steps)
+        if isinstance(change, JsonPatch) and manifest_index(release, change.reference) is None
+        if any("/spec/template/" in operation["path"] for operation in change.operations)
+    }
+
+
+class _Drawbacks(NamedTuple):
+    """What counts against a fix, the gravest first. Fixes are sorted by these."""
+
+    is_disruptive: bool
+    has_outage: bool
+    has_side_effect: bool
+    has_loss: bool
+    leaves_cause: bool
+    is_indirect: bool
+    cost: float
+    lacks_evidence: bool
+
+
+def _drawbacks(fix: Fix) -> _Drawbacks:
+    first = fix.steps[0]
+    return _Drawbacks(
+        is_disruptive=fix.risk is Risk.DISRUPTIVE,
+        has_outage=causes_outage(fix.steps),
+        has_side_effect=gives_way(fix.steps) and first.kind is not FixKind.EDIT,
+        has_loss=bool(first.losses) and not first.evidence,  # What is at fault has to restart sooner or later.
+        leaves_cause=fix.bearing is Bearing.STOPGAP,
+        is_indirect=first.kind not in _DIRECT_KINDS,
+        cost=inf if first.is_last_resort else fix.cost,  # The cause knows the order of its last resorts.
+        lacks_evidence=not first.evidence,
+    )
+
+
+def is_harmless(steps: Sequence[ChangeStep]) -> bool:
+    """Return whether some steps have none of the three gravest drawbacks."""
+    risks = [highest_risk(steps), *(step.origin.trial_risk for step in steps if step.origin)]
+    return not (Risk.DISRUPTIVE in risks or causes_outage(steps) or gives_way(steps))
+
+
+def is_alternative(step: ChangeStep, best_step: ChangeStep, limits: SearchLimits) -> bool:
+    """Return whether `step` is worth showing next to `best_step`.
+
+    A last resort is so only beside another, except that larger nodes are the alternative to a lower request.
+
+    If `best_step` corrects a mistake, a step that builds on the mistake is not either. For a misspelled
+    storageClassName, one such step would create a StorageClass with the misspelled name.
+    """
+    if step.is_last_resort:
+        keeps_request = step.kind is FixKind.NEW_NODE and best_step.kind in (FixKind.REQUEST, FixKind.UNDO)
+        return best_step.is_last_resort or keeps_request or limits.allow_disruptive
+    if best_step.kind not in MISTAKE_KINDS:
+        return True
+    if step.kind is FixKind.TOLERATION:
+        return not any("/tolerations" in field.path for part in best_step.instructions for field in part.evidence)
+    if step.kind is FixKind.QUOTA:
+        return best_step.kind is not FixKind.REVERT
+    added = {change.reference for change in step.changes if isinstance(change, AddObject)}
+    deleted = {change.reference for change in step.changes if isinstance(change, Delete)}
+    return added <= deleted and step.kind not in (FixKind.UNDO, FixKind.EDIT)
+
+
+def _effect_key(fix: Fix) -> object:
+    """Return a key that is equal for fixes that make the same changes.
+
+    Patches are compared by the values that they write, whatever their order and the deletions that go with them.
+    """
+    if fix.steps[0].unscheduled_count and fix.candidates:
+        return idea_key(fix.candidates)  # The variants that help only some replicas have all been tried.
+    changes = changes_of(fix.steps)
+    patches = [change for change in changes if isinstance(change, JsonPatch)]
+    if not patches or not all(isinstance(change, JsonPatch | Delete) for change in changes):
+        return repr(changes or fix.text)
+    return frozenset(
+        (patch.reference, operation["path"], repr(operation.get("value")))
+        for patch in patches
+        for operation in patch.operations
+    )

@@ -1,0 +1,129 @@
+"""Check the keys that new pods read from the ConfigMaps and Secrets of their own release.
+
+Snapshots store no keys, so nothing is known about the objects that only the cluster has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from kschedctl.control_plane.admission.validation.field import Field
+from kschedctl.control_plane.apiserver.object_names import ClusterNames
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.pod_template import template_path
+from kschedctl.diagnosis.findings.checks.failed_lists import failed_list_findings
+from kschedctl.diagnosis.findings.checks.references import CONFIG_MISSING
+from kschedctl.diagnosis.findings.finding import Finding, blocker_if
+from kschedctl.diagnosis.findings.registry import runs_on
+from kschedctl.diagnosis.findings.requested_pods import RequestedPod, requested_pods
+from kschedctl.diagnosis.findings.subjects import CreatedPods
+from kschedctl.diagnosis.findings.wording import title_of
+from kschedctl.objects.json_patch import pointer_tokens
+from kschedctl.objects.kinds import NAMED_KINDS
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.references import IN_EVERY_NAMESPACE, RequiredKey, required_keys
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.similar_names import closest_name
+
+_KINDS: Final = ("ConfigMap", "Secret")
+
+_KeysByObject = dict[WorkloadKey, set[str]]
+
+
+class _MissingKey(NamedTuple):
+    """A key that a pod requires, but that the manifest of its `source` lacks. `is_removed` if the base had it."""
+
+    required: RequiredKey
+    source: WorkloadKey
+    present_keys: set[str]
+    is_removed: bool
+
+
+@runs_on(CreatedPods)
+def missing_keys(created: CreatedPods) -> Iterator[Finding]:
+    """Report one key of each workload that the manifest of its ConfigMap or Secret lacks, a certain one first."""
+    release = created.session.admission_inputs.release
+    documents = release.raw_input.documents if release.raw_input else ()
+    keys = _keys_by_object((document.data for document in documents), release.namespace)
+    if not keys:
+        return
+    base_keys = _keys_by_object(release.base_documents, release.namespace)
+    reported = set[WorkloadKey]()
+    for requested in created.cached(requested_pods):
+        if requested.workload in reported or not (missing := list(_keys_missing_for(requested, keys, base_keys))):
+            continue
+        reported.add(requested.workload)
+        gravest = next((key for key in missing if _is_certain(key, requested, created)), missing[0])
+        yield _finding(gravest, requested, created)
+        # Only the list of names shows whether an object is new.
+        open_kinds = {key.source.kind for key in missing if not key.is_removed}
+        name_lists = (kind for kind in NAMED_KINDS if kind.kind in open_kinds)
+        yield from failed_list_findings(created.cluster.headers, name_lists)
+
+
+def _keys_missing_for(requested: RequestedPod, keys: _KeysByObject, base_keys: _KeysByObject) -> Iterator[_MissingKey]:
+    spec = requested.pod.spec
+    for required in required_keys(spec.written) if isinstance(spec, ManifestPodSpec) else ():
+        source = WorkloadKey(required.kind, requested.pod.namespace, required.name)
+        if source not in keys or required.key in keys[source]:
+            continue
+        is_removed = required.key in base_keys.get(source, ())
+        # An object that never had data is a placeholder that a controller or a hook fills.
+        if is_removed or (requested.is_needed and keys[source]):
+            yield _MissingKey(required, source, keys[source], is_removed)
+
+
+def _keys_by_object(documents: Iterable[Mapping[str, Any]], default_namespace: str) -> _KeysByObject:
+    """Return the keys of each ConfigMap and Secret. A hook and an ordinary manifest may both define one."""
+    keys: _KeysByObject = {}
+    for document in documents:
+        if document.get("apiVersion") == "v1" and document.get("kind") in _KINDS:
+            fields = Field("", document)
+            namespace = fields.at("metadata.namespace").text or default_namespace
+            source = WorkloadKey(document["kind"], namespace, fields.at("metadata.name").text)
+            names = (*fields["data"].mapping, *fields["binaryData"].mapping)
+            keys.setdefault(source, set()).update(str(name) for name in names if name != "")
+    return keys
+
+
+def _is_new(source: WorkloadKey, created: CreatedPods) -> bool:
+    """Return whether the cluster is known to lack an object. An existing one keeps the keys that others have added."""
+    names = created.session.admission_inputs.cluster.cached(ClusterNames)
+    listed = names.listed(source.namespace)
+    is_whole_list = IN_EVERY_NAMESPACE.get(source.kind) in listed and not names.is_redacted
+    return is_whole_list and f"{source.kind}/{source.name}" not in listed
+
+
+def _is_certain(missing: _MissingKey, requested: RequestedPod, created: CreatedPods) -> bool:
+    """Return whether a pod is created, and nothing else can supply its key."""
+    # If its kind could not be listed, a workload only seems new, and its running pods may stay.
+    may_exist = any(gap.kind.kind == requested.workload.kind for gap in created.cluster.gaps.values())
+    if may_exist or not requested.is_needed or not missing.present_keys:
+        return False
+    return missing.is_removed or _is_new(missing.source, created)
+
+
+def _finding(missing: _MissingKey, requested: RequestedPod, created: CreatedPods) -> Finding:
+    required, source, present_keys, is_removed = missing
+    workload = requested.workload
+    is_certain = _is_certain(missing, requested, created)
+    flaw = "which this change removes" if is_removed else "whose manifest lacks it"
+    evidence = ["A new pod does not start without it."]
+    if similar_key := closest_name(required.key, sorted(present_keys)):
+        evidence.append(f"The closest key is {similar_key}.")
+    if not (is_certain or is_removed):
+        evidence.append(f"The {source.kind} in the cluster may have further keys that someone else has added.")
+    if not present_keys:
+        evidence.append(f"The {source.kind} now has no data, so a controller or a hook may be meant to fill it.")
+    path = (*template_path(workload.kind), *pointer_tokens(required.path))
+    return CONFIG_MISSING.finding(
+        f"{title_of(workload)} reads the key {required.key} of {source.kind} {source.name}, {flaw}",
+        [source],
+        evidence=evidence,
+        next_step=f"Correct the key in the pod template, or add it to {title_of(source)}",
+        weight=blocker_if(is_certain),
+        place=created.session.admission_inputs.release.locate_field(workload, path),
+        blocks=[workload] if is_certain else (),
+        settings=[Setting(path=required.path, value=required.key)],
+    )

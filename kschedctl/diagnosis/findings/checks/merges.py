@@ -1,0 +1,119 @@
+"""Checks for what an apply does beyond its manifests, such as keeping a live field or dropping replicas."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from kschedctl.control_plane.workloads import WorkloadKey
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.workload import setting_of
+from kschedctl.diagnosis.findings.finding import Excuse, Finding, Prominence, Weight
+from kschedctl.diagnosis.findings.registry import register, runs_on
+from kschedctl.diagnosis.findings.subjects import AppliedObjects
+from kschedctl.diagnosis.findings.wording import agreeing, title_of, titles_of
+from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.stages import Stage
+
+if TYPE_CHECKING:
+    from kschedctl.control_plane.workloads.merge.documents import KeptField
+
+FIELDS_KEPT = register(
+    "fields-kept",
+    Stage.APPLY,
+    Weight.NOTE,
+    "The apply keeps a live field that the manifest lacks, and that someone else has set.",
+)
+REPLICAS_DROPPED = register(
+    "replicas-dropped",
+    Stage.APPLY,
+    Weight.NOTE,
+    "The manifest no longer sets `replicas`, so the apply scales the workload to 1, even beside an autoscaler.",
+    prominence=Prominence.ALWAYS,
+)
+FIELD_MAY_STAY = register(
+    "field-may-stay",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The answer depends on whether the apply keeps a live field. Only Helm's stored manifest shows that, or the "
+    "manifest has the live object's uid.",
+    "it is not known which live fields of {} stay",
+    "Pass the deployed revision with --base, or use helm whatif with the live cluster",
+    excuse=Excuse.GAP_IN_TEST,
+)
+NOT_PRUNED = register(
+    "not-pruned",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The change passes only if an object of the base revision is deleted, but `kubectl apply` leaves it in place.",
+    "kubectl apply does not delete {}",
+    "Unless your pipeline prunes, run kubectl delete for what the change removes",
+    can_change="yes",
+)
+
+
+@runs_on(AppliedObjects)
+def kept_fields(applied: AppliedObjects) -> Iterator[Finding]:
+    """Name the live fields that someone has added to the objects that this release changes."""
+    release = applied.release
+    for key, merge in release.merges.items():
+        fields = [field for field in merge.kept if field.is_setting]
+        if fields and release.base_document(merge.written) != merge.written:
+            message = f"the apply keeps {_described(fields)} in {title_of(key)}"
+            yield FIELDS_KEPT.finding(message, [key], settings=[setting_of(key, *field.path) for field in fields])
+
+
+@runs_on(AppliedObjects)
+def dropped_replicas(applied: AppliedObjects) -> Iterator[Finding]:
+    """Warn of each scale-down that follows from an omission. An autoscaler restores the count only afterward."""
+    for key, merge in applied.release.merges.items():
+        if (count := merge.dropped_replicas) is not None:
+            yield REPLICAS_DROPPED.finding(
+                f"the apply scales {title_of(key)} from {count} to 1, because its manifest no longer sets replicas",
+                [key],
+                place=applied.release.locate_field(key, ("spec",)),
+                evidence=["An autoscaler adds pods again only after that."],
+                settings=[setting_of(key, "spec", "replicas")],
+            )
+
+
+def doubt_about_merges(release: ManifestSet, keys: Sequence[WorkloadKey], problem: str, *, fails: bool) -> Finding:
+    """Return the doubt about some objects whose other outcome changes the expected answer, which `fails` or not."""
+    from kschedctl.control_plane.workloads.merge.documents import REPLICAS  # this module is part of every start
+
+    key = keys[0]
+    if key in release.edits:
+        fields = [field for field in release.edits[key].kept if field.is_setting]
+        other_outcome = "an apply keeps"
+        evidence = "Its manifest has the live object's uid, so this result assumes kubectl edit or replace."
+        next_step = "If you deploy it with an apply, remove metadata.uid from the manifest"
+    else:
+        merge = release.merges[key]
+        fields = list(merge.doubtful)
+        is_expected_to_stay = any(field in merge.kept or field.keyed_path == REPLICAS for field in fields)
+        other_outcome = "Helm resets" if is_expected_to_stay else "Helm keeps"
+        evidence = "That depends on the manifest of the deployed revision, which the input lacks."
+        next_step = ""
+    condition = f"if {other_outcome} {_described(fields) or 'the live fields'} in {titles_of(keys)}"
+    return FIELD_MAY_STAY.finding(
+        f"the failure goes away {condition}" if fails else f"{condition}, {problem}",
+        keys,
+        place=release.locate_field(key),
+        evidence=[evidence],
+        next_step=next_step,
+    )
+
+
+def doubt_about_pruning(keys: Sequence[WorkloadKey], problem: str) -> Finding:
+    """Return the doubt about some objects that a yes needs to be deleted."""
+    pronoun = agreeing(keys, "It was", "They were")
+    return NOT_PRUNED.finding(
+        f"if {titles_of(keys)} {agreeing(keys, 'stays', 'stay')}, {problem}",
+        keys,
+        evidence=[f"{pronoun} deployed with kubectl apply, and the input shows no tool that prunes."],
+    )
+
+
+def _described(fields: Sequence[KeptField]) -> str:
+    names = (f"{field.name} (set by {field.setter})" for field in fields)
+    return format_names(list(names), 2) if fields else ""

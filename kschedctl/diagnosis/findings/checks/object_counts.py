@@ -1,0 +1,154 @@
+"""Check a release against the object counts of a ResourceQuota that the simulation does not keep.
+
+A snapshot lacks Secrets, ControllerRevisions and the types of Services, but the quota's status counts them. The
+result is uncertain, because the input does not always show whether an object is new.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from kschedctl.control_plane.admission.object_quota import REVISION_COUNT, recorded_room
+from kschedctl.control_plane.apiserver.object_names import ClusterNames
+from kschedctl.control_plane.workloads import workload_key
+from kschedctl.control_plane.workloads.manifest_set import ManifestSet
+from kschedctl.control_plane.workloads.replica_sets import template_changed
+from kschedctl.diagnosis.findings.finding import Excuse, Finding, Weight, blocker_if
+from kschedctl.diagnosis.findings.registry import register, runs_on
+from kschedctl.diagnosis.findings.subjects import SettledCluster
+from kschedctl.objects.apps import DaemonSet, StatefulSet
+from kschedctl.objects.core import ResourceQuota, Service
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.kinds import usual_plural
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.references import stored_form
+from kschedctl.objects.wording import describe_command
+from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import Store
+from kschedctl.sources.charts import HelmRun, RevisionRecord
+from kschedctl.sources.untyped_data import mapping_at
+
+QUOTA_OBJECT_COUNT = register(
+    "quota-object-count",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "By its status, a ResourceQuota has no room for the release's ControllerRevisions, load balancers, node ports, "
+    "ConfigMaps, Secrets or custom resources.",
+    "{} may refuse new objects",
+    "Ask the quota's owner to raise the limit, or delete unused objects",
+    can_change="yes",
+    excuse=Excuse.SHARED,
+)
+
+
+class _CountedObject(NamedTuple):
+    """One unit of a quota's `limit`. `is_new` is False if the input does not list the objects of its kind."""
+
+    namespace: str
+    limit: str
+    title: str
+    is_new: bool = True
+
+
+@runs_on(SettledCluster)
+def exhausted_object_counts(settled: SettledCluster) -> Iterator[Finding]:
+    """Compare what a release adds with the room in each quota. An object that may exist counts only in a full one."""
+    api_state = settled.result.api_state
+    if settled.release is None or not (quotas := api_state.all(ResourceQuota)):
+        return
+    before = api_state.original
+    names = settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
+    counted = [*_of_read_kinds(settled.release, before), *_of_skipped_kinds(settled.release, names)]
+    by_limit = group_pairs(((obj.namespace, obj.limit), obj) for obj in counted)
+    for quota in quotas:
+        live = before.find(ResourceQuota, quota.name, quota.namespace) or quota
+        for limit in quota.spec.hard:
+            objects = by_limit.get((quota.namespace, limit), [])
+            room = recorded_room(replace(quota, status=live.status), limit) if objects else None
+            if room and _counts_revisions(settled.release.helm, quota, limit):
+                room -= 1
+            if room is not None and (room == 0 or sum(obj.is_new for obj in objects) > room):
+                titles = format_names(list(dict.fromkeys(obj.title for obj in objects)), 1)
+                used = live.status.used.get(limit, "0")
+                yield QUOTA_OBJECT_COUNT.finding(
+                    f"ResourceQuota {quota.full_name} may refuse {titles}",
+                    [workload_key(quota)],
+                    evidence=[f"It caps {limit} at {quota.spec.hard[limit]}, with {used} used."],
+                    next_step=f"Ask the quota's owner to raise {limit}, or delete unused objects that it counts",
+                    commands=[describe_command(*workload_key(quota))],
+                )
+
+
+@runs_on(SettledCluster)
+def no_room_for_revision(settled: SettledCluster) -> Iterator[Finding]:
+    """Report a quota that refuses the object in which Helm stores a revision, which precedes all manifests."""
+    helm = settled.release.helm if settled.release else None
+    if settled.release is None or helm is None or helm.record is None:
+        return
+    api_state = settled.result.api_state
+    in_release = {workload_key(obj) for obj in settled.release.objects if isinstance(obj, ResourceQuota)}
+    for live in api_state.original.all(ResourceQuota):
+        quota = live if workload_key(live) in in_release else api_state.find(ResourceQuota, live.name, live.namespace)
+        if quota is None:
+            continue
+        quota = replace(quota, status=live.status)
+        for limit in quota.spec.hard:
+            if _counts_revisions(helm, quota, limit) and recorded_room(quota, limit) == 0:
+                yield _refused_revision(helm.record, quota, limit)
+
+
+def _counts_revisions(helm: HelmRun | None, quota: ResourceQuota, limit: str) -> bool:
+    if helm is None or helm.record is None or quota.namespace != helm.namespace:
+        return False
+    return limit.removeprefix("count/") == usual_plural(helm.record.kind)
+
+
+def _refused_revision(record: RevisionRecord, quota: ResourceQuota, limit: str) -> Finding:
+    """`Storage.Create` first prunes a full history, but the quota's status may not show that in time."""
+    used = quota.status.used.get(limit, "0")
+    max_revision_count = parse_quantity(used).value() if record.revision_count is None else record.revision_count
+    may_prune = record.max_history is None or 0 < record.max_history <= max_revision_count
+    pruning = "At --history-max, Helm first deletes an old one, but the quota may notice that too late."
+    return QUOTA_OBJECT_COUNT.finding(
+        f"ResourceQuota {quota.full_name} has no room for the {record.kind} in which Helm stores the new revision",
+        [workload_key(quota)],
+        weight=blocker_if(not may_prune),
+        evidence=[
+            f"It caps {limit} at {quota.spec.hard[limit]}, with {used} used.",
+            pruning if may_prune else "",
+        ],
+        next_step=f"Ask the quota's owner to raise {limit}, or delete unused objects that it counts",
+        commands=[describe_command(*workload_key(quota))],
+    )
+
+
+def _of_read_kinds(release: ManifestSet, before: Store) -> Iterator[_CountedObject]:
+    for obj in release.objects:
+        if isinstance(obj, StatefulSet | DaemonSet):
+            live = before.find(type(obj), obj.name, obj.namespace)
+            if live is None or template_changed(live.spec.template, obj.spec.template):
+                yield _CountedObject(obj.namespace, REVISION_COUNT, f"the new ControllerRevision of {obj.name}")
+        elif isinstance(obj, Service) and before.find(Service, obj.name, obj.namespace) is None:
+            if obj.spec.type == "LoadBalancer":
+                yield _CountedObject(obj.namespace, "services.loadbalancers", f"Service {obj.name}")
+            for _ in obj.spec.ports if obj.spec.type in ("LoadBalancer", "NodePort") else ():
+                yield _CountedObject(obj.namespace, "services.nodeports", f"the node ports of Service {obj.name}")
+
+
+def _of_skipped_kinds(release: ManifestSet, names: ClusterNames) -> Iterator[_CountedObject]:
+    for manifest in release.skipped_objects:
+        metadata = mapping_at(manifest.data, "metadata")
+        namespace = str(metadata.get("namespace") or release.namespace)
+        known_names = names.listed(namespace) | names.in_use.get(namespace, set())
+        reference = f"{manifest.kind}/{metadata.get('name')}"
+        if manifest.is_unchanged or reference in known_names or stored_form(reference) in known_names:
+            continue
+        is_listed = any(name.startswith(f"{manifest.kind}/") for name in names.listed(namespace))
+        plural = usual_plural(manifest.kind)
+        group = manifest.api_version.rpartition("/")[0]
+        for limit in [f"count/{plural}.{group}"] if group else [f"count/{plural}", plural]:
+            yield _CountedObject(namespace, limit, f"{manifest.kind} {metadata.get('name')}", is_listed)

@@ -1,0 +1,31 @@
+"""The findings about all pods of a workload together. They need trials, so the operations produce them."""
+
+from __future__ import annotations
+
+from kschedctl.diagnosis.findings.finding import Excuse, Weight
+from kschedctl.diagnosis.findings.registry import register
+from kschedctl.simulation.stages import Stage
+
+UNEVEN_SPREAD = register(
+    "uneven-spread",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "Running pods exceed their own maxSkew, or crowd into one node or zone.",
+)
+REPLICAS_END_TOGETHER = register(
+    "replicas-end-together",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "An install or update newly leaves all replicas on one node or in one zone.",
+    "the replicas of {} end up together",
+)
+REPLICAS_DO_NOT_FIT = register(
+    "replicas-do-not-fit",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "`explain` or `preempt` schedules the first replica of a workload, but not all, or not with the other workloads "
+    "of the manifests. In `explain`, also if others fit only by preemption.",
+    "not all replicas of {} fit",
+    "Lower the replicas, or make room for them",
+    excuse=Excuse.SHARED,
+)
